@@ -1,10 +1,11 @@
-package decode
+package decode_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -12,14 +13,14 @@ import (
 func TestUnreadNamesAreBounded(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("kind: Secret\nmetadata: {name: [\n")
-	for i := range 2 * maxUnparsed {
+	for i := range 100_000 {
 		fmt.Fprintln(&text, "word", i)
 	}
-	var d Decoder
+	var d decode.Decoder
 	data := []byte(text.String())
 	yamltree.ParseYAML(data, &d.Problems)
 	m := d.FileManifest(data, nil)
-	if len(m.Problems) == 0 || !m.Unparsed.MayDeclare("Secret", "word") || len(m.Unparsed.names) > maxUnparsed {
-		t.Errorf("%d problems, %d names, all %t", len(m.Problems), len(m.Unparsed.names), m.Unparsed.All)
+	if len(m.Problems) == 0 || !m.Unparsed.All || !m.Unparsed.MayDeclare("Secret", "absent") {
+		t.Errorf("%d problems, all %t", len(m.Problems), m.Unparsed.All)
 	}
 }

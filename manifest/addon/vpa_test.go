@@ -1,4 +1,4 @@
-package vpa_test
+package addon_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package traefik_test
+package addon_test
 
 import (
 	"fmt"

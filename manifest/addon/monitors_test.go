@@ -1,4 +1,4 @@
-package monitors_test
+package addon_test
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package sealed_test
+package addon_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package traefik_test
+package addon_test
 
 import (
 	"fmt"
@@ -135,7 +135,7 @@ func TestIngressRouteMayUseIssuedSecret(t *testing.T) {
 	const issuer = "apiVersion: cert-manager.io/v1\nkind: Issuer\nmetadata: {name: acme}\nspec: {selfSigned: {}}\n---\n"
 	route := strings.Replace(guardedRoute("m"), "{routes:", "{tls: {secretName: db}, routes:", 1) +
 		traefikObject("Middleware", "m", "{compress: {}}")
-	for certificate, wantNote := range map[string]bool{"": true, issuer + dbCertificate: false} {
+	for certificate, wantNote := range map[string]bool{"": true, issuer + routeCertificate: false} {
 		set, problems := loadtest.Load(t, map[string]string{"a.yaml": route + certificate})
 		if notes := fmt.Sprint(set.Notes); len(problems) > 0 || strings.Contains(notes, "is not declared") != wantNote {
 			t.Errorf("problems: %v, notes: %s, with %q", problems, notes, certificate)
@@ -143,7 +143,7 @@ func TestIngressRouteMayUseIssuedSecret(t *testing.T) {
 	}
 }
 
-const dbCertificate = `apiVersion: cert-manager.io/v1
+const routeCertificate = `apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata: {name: db}
 spec:

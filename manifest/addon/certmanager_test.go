@@ -1,4 +1,4 @@
-package certmanager_test
+package addon_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package externalsecrets_test
+package addon_test
 
 import (
 	"fmt"
@@ -54,9 +54,9 @@ spec:
       server: {url: kubernetes.default, caProvider: {type: ConfigMap, name: kube-root-ca.crt, key: ca.crt}}
       auth: {serviceAccount: {name: default}}
 `
-	loginSecret = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {token: t}}\n"
-	declaredDB  = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: p}}\n"
-	externalDB  = `apiVersion: external-secrets.io/v1
+	storeLogin = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {token: t}}\n"
+	declaredDB = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: p}}\n"
+	externalDB = `apiVersion: external-secrets.io/v1
 kind: ExternalSecret
 metadata: {name: db}
 spec:
@@ -65,7 +65,7 @@ spec:
   - secretKey: password
     remoteRef: {key: db, property: password}
 `
-	dbClient = `apiVersion: v1
+	secretUser = `apiVersion: v1
 kind: Pod
 metadata: {name: app}
 spec: {containers: [{name: a, image: a, env: [{name: P, valueFrom: {secretKeyRef: {name: db, key: password}}}]}]}
@@ -74,8 +74,8 @@ spec: {containers: [{name: a, image: a, env: [{name: P, valueFrom: {secretKeyRef
 
 // externalTree returns a working repository, in which some files are replaced.
 func externalTree(replaced map[string]string) map[string]string {
-	files := map[string]string{"store.yaml": vaultStore, "login.yaml": loginSecret, "db.yaml": externalDB}
-	files["pod.yaml"] = dbClient
+	files := map[string]string{"store.yaml": vaultStore, "login.yaml": storeLogin, "db.yaml": externalDB}
+	files["pod.yaml"] = secretUser
 	for name, text := range replaced {
 		files[name+".yaml"] = text
 	}
@@ -91,7 +91,7 @@ func TestExternalSecretProblems(t *testing.T) {
 		"store.yaml:10:26 … `mainstay secret create login -n default --from-literal token=...`": {
 			"login": "",
 		},
-		"store.yaml:10:9 … has no such key": {"login": edit(loginSecret, "token", "other")},
+		"store.yaml:10:9 … has no such key": {"login": edit(storeLogin, "token", "other")},
 		"store.yaml:10: … only objects in its own namespace": {
 			"store": edit(vaultStore, "key: token", "key: token, namespace: kube-system"),
 		},
@@ -131,7 +131,7 @@ func TestExternalSecretProblems(t *testing.T) {
 		},
 		"pod.yaml:4: … creates no such key": {"db": edit(externalDB, "secretKey: password", "secretKey: user")},
 		"pod.yaml:4: … cannot pull images": {
-			"pod": edit(dbClient, "spec: {", "spec: {imagePullSecrets: [{name: db}], "),
+			"pod": edit(secretUser, "spec: {", "spec: {imagePullSecrets: [{name: db}], "),
 		},
 		"second.yaml:9: … already the target": {
 			"second": edit(externalDB, "{name: db}", "{name: second}") + "  target: {name: db}\n",
@@ -155,7 +155,7 @@ func TestExternalSecretNotes(t *testing.T) {
 		"openBao": {Files: externalTree(files{"store": edit(vaultStore, "vault:", "openBao:")})},
 		"webhook": {Files: externalTree(files{
 			"store": webhookStore,
-			"login": edit(loginSecret, "name: login", "name: login, labels: {external-secrets.io/type: webhook}"),
+			"login": edit(storeLogin, "name: login", "name: login, labels: {external-secrets.io/type: webhook}"),
 		})},
 		"onepassword": {Files: externalTree(files{"store": connectStore})},
 		"onepassword at a short name": {
@@ -234,8 +234,6 @@ func TestRepositoryWithTheOperatorsDefinitionsLoads(t *testing.T) {
 		}
 	}
 }
-
-func edit(text string, pairs ...string) string { return strings.NewReplacer(pairs...).Replace(text) }
 
 func TestNewProvidersNeedLevel7(t *testing.T) {
 	for store, want := range map[string]int{vaultStore: 0, connectStore: 7, kubernetesStore: 7} {
