@@ -5,13 +5,14 @@ export PATH := $(PATH):/usr/local/go/bin
 # Builds, vet and tests without the race detector use the same settings, so that they share the build cache.
 # The linker drops all debug information, so the compiler need not write it.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false)'
-TOOL := $(GO) tool -modfile=hack/tools/go.mod
+# `go tool` would ignore those settings, and compile the standard library a second time.
+TOOL := $(GO) run -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
-.PHONY: frontend-modules e2e-apps
+.PHONY: compile frontend-modules e2e-apps vm-test
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives age soak chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -19,9 +20,11 @@ BIN := $(CURDIR)/bin
 PREFIX ?= /usr/local
 export BIN PREFIX DESTDIR
 
-build: ## build bin/mainstay, one static binary
+compile:
+	@$(STATIC) GO='$(GO)' hack/compile.sh
+
+build: compile ## build bin/mainstay, one static binary
 	@[ ! -e .git ] || git rev-parse HEAD >/dev/null # in another user's clone, Git says how to fix that; Go would hide it
-	@[ -e $(BIN)/mainstay ] || echo "The first build takes a few minutes, without any output"
 	$(STATIC) $(GO) build -ldflags '-s -w' -o $(BIN)/mainstay ./cmd/mainstay
 
 $(BIN)/mainstay.1: build # the manual page shows root's default paths
@@ -49,15 +52,16 @@ export RAPID_SEED ?= 275
 
 # gotestsum prints what go test prints, then repeats the failures and counts the tests. `make lint` runs vet.
 # hack/stages sets TEST_LOGS, and builds its summary from the files there.
-GOTESTSUM = $(STATIC) $(TOOL) gotestsum $(if $(TEST_LOGS),--jsonfile $(TEST_LOGS)/$@.json)
+GOTESTSUM = $(STATIC) $(TOOL) gotest.tools/gotestsum $(if $(TEST_LOGS),--jsonfile $(TEST_LOGS)/$@.json)
 TEST = $(GOTESTSUM) --format standard-quiet -- -vet=off
 STAGES = $(STATIC) $(GO) run ./hack/stages
 # Many tests wait for engines and timers, so more packages run at once than there are cores.
 PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 
 # The slowest packages start first, so that no core is idle at the end.
-test: ## run the quick tests; they need only Go and Git
-	$(TEST) -timeout 30m -p $(PACKAGES) ./server/simulation ./server ./gitsync ./...
+SHORT ?= -short
+test: compile ## run the quick tests; they need only Go and Git. SHORT= adds the scripted simulations
+	$(TEST) $(SHORT) -timeout 30m -p $(PACKAGES) ./server/simulation ./server ./gitsync ./cli ./...
 
 stale: ## find stale golden files, lists and generated pages
 	$(TEST) -p $(PACKAGES) $$(hack/stale-tests.sh)
@@ -66,13 +70,14 @@ stale: ## find stale golden files, lists and generated pages
 # Debian unstable changes daily. That must not keep a change from landing, so the gate can do without its engine.
 GATE := lint vet-systems build test race e2e-gate chaos-gate
 NO_CURRENT_ENGINE := no current Docker Engine works here, so the installed one was tested: see make current-engine
+gate: export SHORT :=
 gate: ## run what must pass before a change lands, as root; installs what it needs
 	@if $(MAKE) --no-print-directory current-engine; then $(STAGES) $(GATE); \
 	else MAINSTAY_TEST_ENGINE=installed $(STAGES) -note '$(NO_CURRENT_ENGINE)' $(GATE); fi
 
 E2E_PARTS := e2e-data e2e-releases e2e-compose e2e-network e2e-apps e2e-rest e2e-manual upgrade-test
 INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-server integration-race
-PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test
+PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test vm-test
 test-all: ## run the full test suite, as root; installs what it needs. PARTS="e2e-data chaos-all" runs only those
 	@$(STAGES) $(if $(filter installed,$(MAINSTAY_TEST_ENGINE)),,current-engine) $(PARTS)
 
@@ -104,7 +109,7 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 REPEATED_VERDICTS := TestP15Verdicts/.*/^(good|wrong)
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
 	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 45m -skip '$(REPEATED_VERDICTS)' ./server/simulation ./server \
-		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) \
+		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon%,$(CONCURRENT)) \
 		$(filter $(NOT_PURE),$(CONCURRENT))
 
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
@@ -184,6 +189,11 @@ installed-engine: test-prerequisites frontend-modules ## run the tests of node/d
 	$(E2E_TEST) ./node/docker
 	$(E2E_TEST) ./test/e2e -run '^(TestPushDeploysAndRollsOut|TestP5ServiceRestartsAfter|TestP6ServiceOutlives)'
 
+vm-test: deb ## install the package in a virtual machine with systemd, and cut its power
+	@hack/prerequisites.sh vm-test
+	hack/framework-image.sh
+	test/vm/test.sh $(BIN)/mainstay_*.deb
+
 e2e-gate: test-prerequisites ## run the tests in test/e2e/gate.txt, and those of test/compat
 	$(STATIC) hack/build-releases.sh $(LAST_RELEASE)
 	$(E2E_TEST) ./test/e2e ./test/compat \
@@ -204,7 +214,7 @@ lint-vet:
 	$(STATIC) $(GO) vet -tags $(TAGS) ./...
 
 lint-staticcheck:
-	$(STATIC) $(TOOL) staticcheck -tags $(TAGS) ./...
+	$(STATIC) $(TOOL) honnef.co/go/tools/cmd/staticcheck -tags $(TAGS) ./...
 
 # These packages have files for other systems. Their tests need Linux, so only the other files are checked there.
 PORTABLE := ./cmd/mainstay ./cli/output ./manifest/child

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes sure that this machine has what the demo or the tests need. Installs missing programs as Debian packages, or says what
-# to install if it cannot. Usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test
+# to install if it cannot. Usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test|vm-test
 set -euo pipefail
-purpose=${1:?usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test}
+purpose=${1:?usage: hack/prerequisites.sh demo|demo-cluster|test|browser-test|readers-test|vm-test}
 
 say() { printf '\033[2m%s\033[0m\n' "== $*" >&2; }
 fail() { printf 'error: %s\n' "$*" >&2; exit 1; }
@@ -23,6 +23,13 @@ if [ "$purpose" = demo ] || [ "$purpose" = demo-cluster ]; then need curl curl; 
 if [ "$purpose" = demo-cluster ]; then need busybox busybox-static; fi
 if [ "$purpose" = browser-test ]; then need chromium chromium; fi
 if [ "$purpose" = readers-test ]; then need tmux tmux; fi
+if [ "$purpose" = vm-test ]; then
+	[ "$(uname -m)" = x86_64 ] || fail "the virtual machine needs amd64"
+	need qemu-system-x86_64 qemu-system-x86
+	need mmdebstrap mmdebstrap
+	need mkfs.ext4 e2fsprogs
+	need ssh openssh-client
+fi
 if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	[ -x /bin/busybox ] || [ -x /usr/bin/busybox ] || packages+=(busybox-static)
 	need tar tar

@@ -30,5 +30,6 @@ config=$STAGE/nfpm.yaml
 	(cd "$STAGE" && find usr -type f | LC_ALL=C sort | sed "s|.*|- {dst: /&, src: $STAGE/&}|")
 } >"$config"
 package=$out/mainstay_${VERSION}_$ARCH.$format
-go tool -modfile=hack/tools/go.mod nfpm package --config "$config" --packager "$format" --target "$package" >/dev/null
+go run -modfile=hack/tools/go.mod github.com/goreleaser/nfpm/v2/cmd/nfpm \
+	package --config "$config" --packager "$format" --target "$package" >/dev/null
 echo "$package"
