@@ -57,7 +57,7 @@ func TestClusterGrowsOld(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := newTeamLife(t, 0)
 		delete(l.nodes, "n2") // most of the test's time goes into idle agents
-		l.poll = time.Hour // each push asks for a poll
+		l.poll = time.Hour    // each push asks for a poll
 		l.useGitHost()
 		l.files["nightly.yaml"] = []byte(nightlyWork)
 		l.pushGood(l.shop, "nightly work")

@@ -66,6 +66,12 @@ check_recovery() {
 	await 'mainstay backup list | grep "can be restored to any second"'
 }
 
+# check_cpu_weights fails if a container would get less CPU time than one of plain Docker, whose weight is 100.
+check_cpu_weights() {
+	vm_ssh 'cat /sys/fs/cgroup/mainstay.slice/{,docker-*/}cpu.weight' >"$vm/weights"
+	[ "$(sort -n "$vm/weights" | head -1)" -ge 100 ] || fail "the CPU weights are $(xargs <"$vm/weights")"
+}
+
 if [ -d "$cache/vm" ]; then cp -a --sparse=always "$cache/vm/." "$vm"; else prepare_machine; fi
 say booting
 vm_boot
@@ -76,6 +82,7 @@ step deploy
 order_until_power_cut
 vm_boot
 check_recovery
+check_cpu_weights
 step upgrade
 step remove
 say passed

@@ -48,8 +48,9 @@ vm_create() {
 
 # vm_boot starts the machine, and waits until ssh works.
 vm_boot() {
-	local deadline=$((SECONDS + 900))
-	qemu-system-x86_64 -accel kvm -accel tcg -cpu Westmere -smp 2 -m 3G -nodefaults -display none \
+	local deadline=$((SECONDS + 900)) accelerator=tcg
+	if [ -w /dev/kvm ]; then accelerator=kvm; fi
+	qemu-system-x86_64 -accel $accelerator -cpu Westmere -smp 2 -m 3G -nodefaults -display none \
 		-daemonize -pidfile "$vm/pid" -serial "file:$vm/console.log" -kernel "$vm/kernel" -initrd "$vm/initrd" \
 		-append 'root=/dev/vda console=ttyS0 net.ifnames=0 mitigations=off nosoftlockup cryptomgr.notests' \
 		-drive "file=$vm/disk,format=raw,if=virtio" -device virtio-rng-pci -device virtio-net-pci,netdev=lan,romfile= \
