@@ -95,6 +95,8 @@ func (l *teamLife) work(commits int) (allocations int) {
 	for len(l.pulls) > 0 {
 		l.closePull(0)
 	}
+	time.Sleep(time.Minute)
+	l.callWebhook() // only a poll forgets a preview that is gone
 	l.settle()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
