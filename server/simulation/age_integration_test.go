@@ -4,12 +4,15 @@ package simulation
 
 import (
 	"crypto/tls"
+	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -52,8 +55,9 @@ spec: {secretName: site, dnsNames: [shop.test], privateKey: {algorithm: ECDSA}, 
 // TestClusterGrowsOld runs one server and one agent without a restart. `make age` gives it 400 days, which outlast
 // every certificate and token but the CA's. What the cluster stores and what a commit costs must level off.
 //
-// It is not parallel, because it measures the process.
+// It is not parallel, because it measures the process. With -artifacts, it keeps a heap profile of each day.
 func TestClusterGrowsOld(t *testing.T) {
+	profiles := t.ArtifactDir()
 	inVirtualTime(t, func(t *testing.T) {
 		l := newTeamLife(t, 0)
 		delete(l.nodes, "n2") // most of the test's time goes into idle agents
@@ -73,6 +77,7 @@ func TestClusterGrowsOld(t *testing.T) {
 				l.checkNightlyWork()
 				sizes := l.measure()
 				sizes["allocations of a commit"] = allocations
+				writeHeapProfile(t, filepath.Join(profiles, fmt.Sprintf("day-%d.heap", today)))
 				fmt.Printf("day %d, %d commits: %v\n", today, commits, sizes)
 				if today >= grownDays && commits >= grownCommits {
 					grown = append(grown, sizes)
@@ -123,6 +128,12 @@ func (l *teamLife) checkNightlyWork() {
 	if last := l.backups("data").Snapshots[0].Time; time.Since(last.Time) > day+time.Hour {
 		l.t.Fatalf("the last backup is from %s", last)
 	}
+}
+
+func writeHeapProfile(t *testing.T, path string) {
+	file, err := os.Create(path)
+	must(t, err)
+	must(t, errors.Join(pprof.WriteHeapProfile(file), file.Close()))
 }
 
 type byteCounter int
