@@ -39,6 +39,16 @@ func (m *Map[K, V]) Put(key K, value V, cost, limit int) {
 	m.add(key, entry[V]{value, cost})
 }
 
+// Trim starts a new generation if the young one costs more than limit, which may be far below the limit of Put.
+func (m *Map[K, V]) Trim(limit int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cost > limit {
+		m.old, m.young = m.young, map[K]entry[V]{}
+		m.cost = 0
+	}
+}
+
 func (m *Map[K, V]) add(key K, e entry[V]) {
 	m.cost += e.cost
 	if m.young == nil || m.cost > m.limit {

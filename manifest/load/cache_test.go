@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -42,6 +43,27 @@ func TestCacheEvictsVersionsOfLargeFile(t *testing.T) {
 	listed := uintptr(kept) * uintptr(len(parts)) * reflect.TypeFor[decode.Chunk]().Size()
 	if listed > 2*maxCacheBytes {
 		t.Errorf("%d versions are kept, whose lists take %d MiB", kept, listed>>20)
+	}
+}
+
+func TestCacheOfASmallTreeForgetsOldCommits(t *testing.T) {
+	var l Loader
+	const commits, fileBytes = 200, minCacheBytes / 16
+	configMap := func(name string, version int) []byte {
+		const format = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {a: '%0*d'}}"
+		return fmt.Appendf(nil, format, name, fileBytes, version)
+	}
+	for i := range commits {
+		files := map[string][]byte{"same.yaml": configMap("same", 0), "edited.yaml": configMap("edited", i)}
+		if _, problems, err := l.Load(t.Context(), filetree.Files(files, "")); err != nil || len(problems) > 0 {
+			t.Fatal(problems, err)
+		}
+	}
+	if kept := countKept(&l.cache); kept > 40 {
+		t.Errorf("%d manifests are kept for a tree of two files", kept)
+	}
+	if parsed := l.parsed.Load(); parsed != commits+1 {
+		t.Errorf("%d files were decoded, want each version once", parsed)
 	}
 }
 

@@ -179,6 +179,7 @@ func (l *Loader) load(ctx context.Context, tree Tree, options Options) (set Set,
 		return Set{}, nil, err
 	}
 	t := p.tree()
+	l.cache.trim(slices.Concat(p.files, t.Manifests())) // only p has the files that applications have claimed
 	builds := p.newBuildInputs(t, options.Contexts)
 	t.Builds = builds
 	defer func() {
