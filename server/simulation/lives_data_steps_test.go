@@ -218,7 +218,7 @@ func (l *dataLife) loseAllMachines() {
 	l.expectBackups()
 }
 
-// interruptLeader changes the leader of three servers while a commit is carried out.
+// interruptLeader changes the leader of three servers while a commit is deployed.
 func (l *dataLife) interruptLeader() {
 	if l.cluster.servers != nil {
 		time.Sleep(time.Duration(l.random.Int64N(int64(4 * peerLatency))))

@@ -212,8 +212,8 @@ func (l *teamLife) pushGoodToAll() {
 	}
 }
 
-// loseDatabaseNode cuts the power of a node for good. The cluster must state truly what is lost, and must have warned
-// if that is more than the last minutes (P13).
+// loseDatabaseNode cuts the power of a node permanently. The cluster must report the loss correctly, and must have
+// warned if more than the last minutes are lost (P13).
 func (l *teamLife) loseDatabaseNode() { l.loseDatabaseNodeThen(func() {}) }
 
 func (l *teamLife) loseDatabaseNodeThen(afterLoss func()) {
