@@ -23,3 +23,16 @@ func FuzzProcFiles(f *testing.F) {
 		}
 	})
 }
+
+// FuzzProgramName checks that a program cannot hide, or pose as the child of another, by the name that it chooses.
+func FuzzProgramName(f *testing.F) {
+	f.Add("sh")
+	f.Add("a) Z 1 1 1 (\n")
+	f.Fuzz(func(t *testing.T, name string) {
+		parseStat([]byte(name))
+		p, ok := parseStat([]byte("9 (" + name + ") S 7 8 6" + strings.Repeat(" 0", 15) + " 1234 0\n"))
+		if !ok || p.parent != 7 || p.session != 6 || p.start != "1234" {
+			t.Errorf("the process is %+v", p)
+		}
+	})
+}

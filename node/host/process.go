@@ -41,6 +41,15 @@ func readProcess(pid int) (p Process, ok bool) {
 	if err != nil {
 		return p, false
 	}
+	if p, ok = parseStat(stat); ok {
+		p.pid = pid
+		p.environ, _ = os.ReadFile(dir + "/environ") // empty if the process is exiting
+	}
+	return p, ok
+}
+
+// parseStat parses /proc/PID/stat. ok is false for a zombie.
+func parseStat(stat []byte) (p Process, ok bool) {
 	// After the program's name, which may contain any character, come state, parent, group, session and so on. The
 	// start time is the twentieth field.
 	const (
@@ -52,10 +61,9 @@ func readProcess(pid int) (p Process, ok bool) {
 	if len(fields) <= start || fields[0] == "Z" {
 		return p, false
 	}
-	p = Process{pid: pid, start: fields[start]}
+	p.start = fields[start]
 	p.parent, _ = strconv.Atoi(fields[parent])
 	p.session, _ = strconv.Atoi(fields[session])
-	p.environ, _ = os.ReadFile(dir + "/environ") // empty if the process is exiting
 	return p, true
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -89,4 +90,28 @@ func editDatabase(t *testing.T, d *disk, edit func(entries *bbolt.Bucket) error)
 	if err := db.Update(func(tx *bbolt.Tx) error { return edit(tx.Bucket([]byte("logs"))) }); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// FuzzChecksum checks that an entry is accepted as it was written, and refused if any one bit of it has changed.
+func FuzzChecksum(f *testing.F) {
+	f.Add(uint64(7), uint64(3), []byte("an entry"), uint(70))
+	f.Fuzz(func(t *testing.T, index, term uint64, data []byte, bit uint) {
+		entry := &raft.Log{Index: index, Term: term, Data: data}
+		if err := verifyChecksum(index, addChecksum(entry)); err != nil {
+			t.Fatal(err)
+		}
+		header := entryHeader(entry)
+		stored := slices.Concat(header, data, addChecksum(entry).Extensions)
+		stored[bit/8%uint(len(stored))] ^= 1 << (bit % 8)
+		damaged := &raft.Log{
+			Index:      binary.LittleEndian.Uint64(stored),
+			Term:       binary.LittleEndian.Uint64(stored[8:]),
+			Type:       raft.LogType(stored[16]),
+			Data:       stored[len(header) : len(header)+len(data)],
+			Extensions: stored[len(header)+len(data):],
+		}
+		if verifyChecksum(index, damaged) == nil {
+			t.Errorf("%+v is accepted in place of %+v", damaged, entry)
+		}
+	})
 }

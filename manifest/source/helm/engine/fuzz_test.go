@@ -1,8 +1,13 @@
 package engine
 
 import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
 	"strings"
 	"testing"
+
+	"helm.sh/helm/v4/pkg/chart/loader/archive"
 )
 
 // FuzzOutline checks that the keys of a template are in their lines, and nested by their indentation.
@@ -18,6 +23,35 @@ func FuzzOutline(f *testing.F) {
 				}
 			}
 			queue = append(queue, parent.children...)
+		}
+	})
+}
+
+// FuzzChartSize checks that Helm never unpacks more from an archive than was counted.
+func FuzzChartSize(f *testing.F) {
+	var seed bytes.Buffer
+	writer := tar.NewWriter(&seed) // writing to memory does not fail
+	for _, name := range []string{"app/Chart.yaml", `app\charts\db.tgz`} {
+		_ = writer.WriteHeader(&tar.Header{Name: name, Size: 4})
+		_, _ = writer.Write([]byte("a: b"))
+	}
+	_ = writer.Close()
+	f.Add(seed.Bytes())
+	f.Fuzz(func(t *testing.T, entries []byte) {
+		var compressed bytes.Buffer
+		zip, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression)
+		_, _ = zip.Write(entries)
+		_ = zip.Close()
+		var counted, unpacked chartSize
+		if counted.addArchive(bytes.NewReader(compressed.Bytes()), 0); counted.exceedsLimits() {
+			return
+		}
+		files, _ := archive.LoadArchiveFiles(&compressed)
+		for _, file := range files {
+			unpacked.bytes += int64(len(file.Data))
+		}
+		if len(files) > counted.entries || unpacked.bytes > counted.bytes {
+			t.Errorf("Helm unpacks %d bytes in %d files, but %+v was counted", unpacked.bytes, len(files), counted)
 		}
 	})
 }
