@@ -3,9 +3,13 @@
 package secrets
 
 import (
+	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
 
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 )
@@ -60,6 +64,38 @@ func TestP11EditKeepsEncryptedWhatEndsUpBelowAMarker(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Whatever a user does with the lines of a file, no secret ends up readable.
+func TestP11RandomEditsExposeNoSecret(t *testing.T) {
+	const original = marker + "PORT=80\nA=" + password + "\n# the host\n" + marker + "HOST=a.test\nB=" + password + "\n"
+	f, _ := newFileFixture(t, "a.env", original, byMarker)
+	encrypted := f.read("a.env")
+	t.Setenv("TMPDIR", t.TempDir()) // for the drafts of refused edits
+	rapid.Check(t, func(t *rapid.T) {
+		lines := slices.Collect(strings.Lines(original))
+		for added := range rapid.IntRange(1, 4).Draw(t, "edits") {
+			line := rapid.IntRange(0, len(lines)-1)
+			switch i := line.Draw(t, "line"); rapid.IntRange(0, 4).Draw(t, "edit") {
+			case 0:
+				lines = slices.Delete(lines, i, i+1)
+			case 1:
+				lines[i] = "#" + lines[i]
+			case 2:
+				lines = slices.Insert(lines, i, "\n")
+			case 3:
+				lines = slices.Insert(lines, i, fmt.Sprintf("NEW%d=%s\n", added, password))
+			default:
+				j := line.Draw(t, "other line")
+				lines[i], lines[j] = lines[j], lines[i]
+			}
+		}
+		f.write("a.env", encrypted)
+		_ = f.save("a.env", strings.Join(lines, "")) // it may refuse
+		if stored := f.read("a.env"); strings.Contains(stored, password) {
+			t.Fatalf("the lines %q are stored as:\n%s", lines, stored)
+		}
+	})
 }
 
 func TestEditLetsAScriptAddAVariableWithItsOwnMarker(t *testing.T) {
