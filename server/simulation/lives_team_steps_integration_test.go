@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-func oneOf[T any](l *teamLife, from ...T) T { return from[l.random.IntN(len(from))] }
+func oneOf[T any](l *teamLife, from ...T) T { return pickFrom(l.random, from) }
 
 func (l *teamLife) pickStep() func() {
 	return oneOf(l,
@@ -147,6 +147,9 @@ func (l *teamLife) disturb() {
 	l.isDisturbed = true
 }
 
+// restoreLimit is how long a restore may take. The simulated download takes no time.
+const restoreLimit = 5 * time.Minute
+
 // restore takes the database back to a second since its data was last replaced.
 func (l *teamLife) restore() {
 	time.Sleep(2 * object.MaxWALAge)
@@ -157,12 +160,21 @@ func (l *teamLife) restore() {
 	at := earliest.Add(l.upTo(time.Since(earliest))).Truncate(time.Second)
 	l.disturb()
 	l.delayUploads(oneOf(l, 0, 10*time.Minute))
+	if l.random.IntN(2) == 0 {
+		l.note("back up now")
+		l.requestBackup("data")
+		time.Sleep(10 * time.Second)
+	}
+	pushedAt := time.Now()
 	found := l.db.expectReplacement()
 	l.pushGood(l.shop, "restore\n\nRestore-Volume: shop/data@"+at.UTC().Format(time.RFC3339))
 	l.await("the restore does not begin", func() bool { return l.head().Status.ActivatedAt != nil })
 	time.Sleep(l.upTo(20 * time.Second))
 	l.mayChangeLeader()
 	got := l.awaitReplacement(found)
+	if waited := time.Since(pushedAt); waited > restoreLimit {
+		l.t.Fatalf("the restore has taken %s", waited)
+	}
 	l.awaitPhase(object.RevisionConverged)
 	done := l.head().Status.Restores
 	if len(done) != 1 || done[0].MissedTime != nil || got.rows != l.db.at(at).rows {

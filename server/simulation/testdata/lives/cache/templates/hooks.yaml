@@ -5,6 +5,7 @@ kind: Job
 metadata: {name: {{ . }}, annotations: {helm.sh/hook: {{ . }}}}
 spec:
   backoffLimit: 0
+  podFailurePolicy: {rules: [{action: Ignore, onPodConditions: [{type: DisruptionTarget}]}]} # a drain may interrupt it
   template:
     metadata: {labels: {app: {{ . }}}}
     spec:
