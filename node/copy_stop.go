@@ -65,7 +65,24 @@ func (w *podWorker) checkCopyStop() {
 	w.observed.CopyStop = w.stoppedClaims.includeClaimOf(w.desired.Pod)
 }
 
-// RecordCopyStop records the container instances that a task is about to stop.
+// prepareCopyStop returns the step that stops the Pod for a copy. The task may end while the Pod's connections drain.
+// The Pod is then Ready again and gets new requests, so its containers must keep running.
+func (w *podWorker) prepareCopyStop(grace time.Duration) func(context.Context) (effect, error) {
+	pod, sandbox, toKill := w.desired.Pod, w.observed.Sandbox, w.containersToKill()
+	stoppedEarlier := w.observed.StoppedForCopy
+	w.recordCopyStop(toKill)
+	return func(ctx context.Context) (effect, error) {
+		w.stopper.withdrawEndpoints(ctx)
+		deadline := w.stopper.drainConnections(ctx, pod, sandbox, grace)
+		if !w.stoppedClaims.includeClaimOf(pod) {
+			return func(*observedState) { w.setStoppedForCopy(stoppedEarlier) }, nil
+		}
+		kill := func(ctx context.Context) error { return w.stopper.killContainers(ctx, pod, toKill, deadline) }
+		return w.thenRelist(kill)(ctx)
+	}
+}
+
+// recordCopyStop records the container instances that a task is about to stop.
 func (w *podWorker) recordCopyStop(toKill []containerToKill) {
 	o := w.observed
 	var keys []string
@@ -81,11 +98,15 @@ func (w *podWorker) recordCopyStop(toKill []containerToKill) {
 			keys = append(keys, key)
 		}
 	}
-	o.StoppedForCopy = keys
+	w.setStoppedForCopy(keys)
+}
+
+func (w *podWorker) setStoppedForCopy(keys []string) {
+	w.observed.StoppedForCopy = keys
 	w.checkpoint.RecordCopyStop(w.ref.UID, keys)
 }
 
-// StoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
+// stoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
 func (o *observedState) stoppedForCopy(inst *containerInstance) bool {
 	return inst != nil && inst.State == runtime.Exited && slices.Contains(o.StoppedForCopy, inst.key())
 }

@@ -103,14 +103,12 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		}
 		return w.thenRelist(func(ctx context.Context) error { return w.stopper.killContainer(ctx, pod, v, a.Grace) })
 	case killPod:
-		toKill, sandbox := w.containersToKill(), w.observed.Sandbox
-		forCopy := w.observed.CopyStop && !w.desired.terminating()
-		if forCopy {
-			w.recordCopyStop(toKill)
+		if w.observed.CopyStop && !w.desired.terminating() {
+			return w.prepareCopyStop(a.Grace)
 		}
-		isOwnDecision := forCopy || w.observed.ShuttingDown
+		toKill, sandbox, isShuttingDown := w.containersToKill(), w.observed.Sandbox, w.observed.ShuttingDown
 		return w.thenRelist(func(ctx context.Context) error {
-			if isOwnDecision {
+			if isShuttingDown {
 				w.stopper.withdrawEndpoints(ctx)
 			}
 			deadline := w.stopper.drainConnections(ctx, pod, sandbox, a.Grace)

@@ -182,7 +182,10 @@ func (l *teamLife) restore() {
 	}
 	oneOf(l, func() {}, l.loseDatabaseNode)()
 	l.delayUploads(0)
-	l.awaitWithin(recoveryLimit, l.whyUnhealthy) // an upload may have begun
+	l.await("the restored data is not protected", func() bool { // a slow upload may have begun
+		backups := l.backups("data")
+		return backups.Snapshots[0].History == backups.History && !l.warnsOfBackups()
+	})
 }
 
 func (l *teamLife) delayUploads(d time.Duration) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -106,6 +107,27 @@ func TestP5PodRunsAgainIfServersVanishDuringItsMove(t *testing.T) {
 		l.cluster.startServer()
 		time.Sleep(time.Minute)
 		l.expectMoved(pod)
+	})
+}
+
+// A Pod leaves its Services before a move stops it. If the move is cancelled meanwhile, it gets requests again.
+func TestP4CancelledMoveStopsNoPodThatServesAgain(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		l := newLife(t, 0)
+		pod := podsOfTier(l.view(), "gallery")[0]
+		l.commit(l.current.with(pod.Spec.NodeName, drainedSpec), "drain")
+		for start := time.Now(); podstatus.PodReady(pod); time.Sleep(10 * time.Millisecond) {
+			if pod, _ = state.Get[*corev1.Pod](l.view(), state.KeyOf(pod)); time.Since(start) > stopLimit {
+				t.Fatal("the move does not begin")
+			}
+		}
+		l.drain() // ends it
+		time.Sleep(time.Minute)
+		after := podsOfTier(l.view(), "gallery")[0]
+		if after.UID != pod.UID || after.Status.ContainerStatuses[0].RestartCount > 0 {
+			t.Errorf("the Pod was stopped: %+v", after.Status)
+		}
 	})
 }
 
