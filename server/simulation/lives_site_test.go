@@ -34,7 +34,7 @@ func TestRandomLivesOfASite(t *testing.T) {
 				}
 			}
 		})
-	})
+	}, 10064)
 }
 
 var (
@@ -88,17 +88,24 @@ func pickFrom[T any](random *rand.Rand, from []T) T { return from[random.IntN(le
 
 // release pushes a new release of one tier. In one of three cases, the other tier gets a good one.
 func (l *siteLife) release(quirk string) {
-	next, tier := maps.Clone(l.declared), pickFrom(l.random, siteTiers)
-	changesBoth := l.random.IntN(3) == 0
-	for _, each := range siteTiers {
-		l.releases++
-		if each == tier {
-			next[each] = fmt.Sprintf("%s\n      RELEASE: r%d.", quirk, l.releases)
-		} else if changesBoth {
-			next[each] = fmt.Sprintf("none\n      RELEASE: r%d.", l.releases)
-		}
+	tier := pickFrom(l.random, siteTiers)
+	changed := []string{tier}
+	if l.random.IntN(3) == 0 {
+		changed = siteTiers
 	}
+	next := l.newReleases(changed...)
+	next[tier] = strings.Replace(next[tier], "none", quirk, 1)
 	l.declare(next)
+}
+
+// newReleases returns what is declared, with a good new release of some tiers.
+func (l *siteLife) newReleases(tiers ...string) map[string]string {
+	next := maps.Clone(l.declared)
+	for _, tier := range tiers {
+		l.releases++
+		next[tier] = fmt.Sprintf("none\n      RELEASE: r%d.", l.releases)
+	}
+	return next
 }
 
 func (l *siteLife) declare(next map[string]string) {
@@ -137,7 +144,8 @@ func (l *siteLife) releaseBad() {
 			l.t.Fatalf("visitors still get errors, but the revert has the verdict %s", verdict)
 		}
 		l.note("clear the cache")
-		mustConvergeOnceCacheIsCleared(l.siteCluster)
+		l.visitors.isOutage.Store(false)
+		l.declare(l.newReleases(siteTiers...)) // a container that has failed may get no more requests
 	}
 	l.mustServe(l.finalVerdict())
 }
