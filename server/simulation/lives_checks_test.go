@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -51,7 +52,13 @@ func (l *life) commit(next variables, message string) (verify func()) {
 		return nil
 	}
 	return func() {
-		if diff := cmp.Diff(plannedPods(report), changedPods(before, l.view())); diff != "" {
+		planned, happened := plannedPods(report), changedPods(before, l.view())
+		if slices.ContainsFunc(report.Objects, mayBeUpdatedInPlace) {
+			isOfTool := func(change string, _ int) bool { return strings.HasPrefix(change, "tool ") }
+			maps.DeleteFunc(planned, isOfTool)
+			maps.DeleteFunc(happened, isOfTool)
+		}
+		if diff := cmp.Diff(planned, happened); diff != "" {
 			l.t.Errorf("Pods (-planned +happened):\n%s", diff)
 		}
 		if message == "edit" {
@@ -267,4 +274,10 @@ func waitingReason(pod *corev1.Pod) string {
 		return all[0].State.Waiting.Reason
 	}
 	return ""
+}
+
+// mayBeUpdatedInPlace reports whether a plan replaces a bare Pod that has an encrypted value. A plan cannot tell that
+// only the image changes.
+func mayBeUpdatedInPlace(change plan.ObjectChange) bool {
+	return change.Kind == "Pod" && change.Placeholders
 }

@@ -34,7 +34,7 @@ func TestRandomLivesOfASite(t *testing.T) {
 				}
 			}
 		})
-	}, 10064)
+	}, 10064, 10194, 10201)
 }
 
 var (
@@ -134,6 +134,7 @@ func (l *siteLife) releaseBad() {
 	}
 	if l.head().Status.RolledBack {
 		l.await("the rollback has a verdict", func() bool { return hasVerdict(l.active()) })
+		time.Sleep(45 * time.Second) // a good release may warm up
 		if l.active().Status.Phase == object.RevisionConverged && !l.serves() {
 			l.t.Fatal("the rollback has converged, but visitors get errors")
 		}
@@ -143,11 +144,21 @@ func (l *siteLife) releaseBad() {
 		if l.head().Status.Phase != object.RevisionFailed {
 			l.t.Fatalf("visitors still get errors, but the revert has the verdict %s", verdict)
 		}
-		l.note("clear the cache")
-		l.visitors.isOutage.Store(false)
-		l.declare(l.newReleases(siteTiers...)) // a container that has failed may get no more requests
+		l.releaseWithoutCache()
 	}
 	l.mustServe(l.finalVerdict())
+}
+
+// releaseWithoutCache pushes a release that clears the cache as it takes over. Until then, a bad one may fill it again.
+func (l *siteLife) releaseWithoutCache() {
+	l.note("clear the cache")
+	l.declare(l.newReleases(siteTiers...))
+	breaksIt := func(pod *corev1.Pod) bool { return hasQuirk(pod, breaksCache) }
+	l.await("the release has a verdict", func() bool {
+		pods := slices.Concat(podsInService(l.view(), "web"), podsInService(l.view(), "api"))
+		l.visitors.isOutage.Store(slices.ContainsFunc(pods, breaksIt))
+		return hasVerdict(l.head())
+	})
 }
 
 func (l *siteLife) mustServe(verdict string) {
