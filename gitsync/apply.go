@@ -30,8 +30,6 @@ type syncResult struct {
 	version    state.Version
 	effect     *effectJob // nil if there is nothing to simulate
 	isQueued   bool       // it waits for its checks, or for a rerun of them
-	// postponed is set if the commit has to wait for the verdict on another repository.
-	postponed error
 	// skipped means that the commit was rolled back earlier, so it is not tried again.
 	skipped bool
 	// repeats is set if the commit is not activated, because it would fail as that revision did.
@@ -50,9 +48,6 @@ func (a *applier) storeCommit(ctx context.Context, c loadedCommit) (syncResult, 
 			return errSuperseded
 		}
 		result = a.applyCommit(tx, c, time.Now())
-		if result.postponed != nil {
-			return result.postponed
-		}
 		a.recordVerification(tx, c)
 		if !result.isQueued {
 			checks.Settle(tx, a.submodule, c.hash.String())
@@ -79,7 +74,8 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	var p plan.Plan
 	result := syncResult{problems: c.problems}
 	if len(result.problems) == 0 {
-		p, result.problems = plan.Compute(c.desired, PlanRules, tx)
+		scope := object.Scope{Only: c.submodule, Except: c.omitted}
+		p, result.problems = plan.ComputeIn(scope, c.desired, PlanRules, tx)
 	}
 	if len(result.problems) == 0 {
 		p.SetIntent(tx, c.intent)
@@ -109,10 +105,6 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	}
 	if !a.admit(tx, &c, &p, &result, now) {
 		return result
-	}
-	isRescue := a.submodule == "" && checks.IsUrgent(c.message, &p)
-	if err := a.awaitedVerdict(tx); err != nil && !isRescue && !c.isProposal {
-		return syncResult{postponed: err}
 	}
 	if a.submodule != "" {
 		c.message = "" // it has confirmed its own deletions, but may not stop the workloads that a rebuild has found

@@ -21,7 +21,7 @@ func WriteBuildContext(
 	if p := tables.PreviewIn(view, b.Namespace); p != nil {
 		return c.writePreviewContext(ctx, view, w, since, b, p)
 	}
-	spec := &tables.ActiveRevision(view).Spec
+	spec := &tables.LatestRevision(view).Spec
 	for rev := range state.List[*object.Revision](view, "") {
 		if spec.CommitOf(b.Namespace) != b.Spec.Commit && !rev.IsRejectedOrHeld() {
 			spec = &rev.Spec

@@ -12,21 +12,24 @@ import (
 // It reads the clock at each change, because the times in a Revision are whole seconds. It runs until ctx is done and
 // returns the cause.
 func (e *syncEnv) observeRevisions(ctx context.Context, after state.Version) error {
-	var active string // the revision that is being measured, or ""
-	var activatedAt time.Time
+	type measurement struct {
+		revision string
+		since    time.Time
+	}
+	active := map[string]measurement{} // by submodule
 	observe := func(c state.Change[*object.Revision]) {
 		wasActive := c.Old != nil && c.Old.Status.Phase == object.RevisionActive
 		switch {
 		case c.New == nil:
 		case c.New.Status.Phase == object.RevisionActive && !wasActive:
-			active, activatedAt = c.New.Name, time.Now()
-		case c.New.Status.Phase == object.RevisionConverged && c.New.Name == active:
-			e.metrics.converge.Observe(time.Since(activatedAt).Seconds())
-			active = ""
+			active[c.New.Spec.Submodule] = measurement{c.New.Name, time.Now()}
+		case c.New.Status.Phase == object.RevisionConverged && c.New.Name == active[c.New.Spec.Submodule].revision:
+			e.metrics.converge.Observe(time.Since(active[c.New.Spec.Submodule].since).Seconds())
+			delete(active, c.New.Spec.Submodule)
 		}
 		e.reportRollback(c)
 	}
-	skipGap := func(*state.Snapshot) { active = "" }
+	skipGap := func(*state.Snapshot) { clear(active) }
 	return state.Follow(ctx, e.store, after, observe, skipGap)
 }
 

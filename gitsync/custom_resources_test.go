@@ -48,8 +48,8 @@ func applyWidgets(t *testing.T, s *state.Store, size int, names ...string) (chan
 		t.Fatal(problems)
 	}
 	statetest.Update(t, s, func(tx *state.Txn) {
-		tables.DeleteLastGood(tx)
-		p.SaveLastGood(tx)
+		tables.DeleteLastGood(tx, object.Scope{})
+		p.SaveLastGood(tx, object.Scope{})
 		plan.Apply(tx, p, plan.Commit{}, time.Unix(0, 0))
 	})
 	for _, c := range plan.Describe(p) {
@@ -89,7 +89,7 @@ func TestCustomResourcesArePlannedAndRolledBack(t *testing.T) {
 		}
 	}
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if _, problems := plan.RollBack(tx, kubeRules, time.Unix(0, 0)); len(problems) > 0 {
+		if _, problems := plan.RollBack(tx, object.Scope{}, kubeRules, time.Unix(0, 0)); len(problems) > 0 {
 			t.Error(problems)
 		}
 	})

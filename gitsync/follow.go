@@ -89,7 +89,6 @@ type syncEnv struct {
 	Config
 	repo    string // the location for display, without credentials
 	store   *state.Store
-	line    *submodules.Line // of all repositories
 	metrics *Metrics
 	log     *slog.Logger
 }
@@ -122,12 +121,11 @@ type follower struct {
 	keyScanner  keyscan.Scanner
 	scannedHead plumbing.Hash
 
-	submodules  submodules.Group
-	baseLog     *slog.Logger        // without this repository's name
-	turn        *semaphore.Weighted // the followers of all repositories load and store one at a time, in order
-	synced      otherRepositories   // for syncedHead
-	patientHead plumbing.Hash       // it has been loaded, and is no rescue
-	keptCommit  plumbing.Hash       // see keepRunningCommit
+	submodules submodules.Group
+	baseLog    *slog.Logger        // without this repository's name
+	turn       *semaphore.Weighted // the followers of all repositories load and store one at a time, in order
+	synced     otherRepositories   // for syncedHead
+	keptCommit plumbing.Hash       // see keepRunningCommit
 
 	cancelledLoads int // consecutive loads that a newer head has cancelled
 }
@@ -150,7 +148,6 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		Config:  c,
 		repo:    repo,
 		store:   store,
-		line:    &submodules.Line{},
 		metrics: metrics,
 		log:     log.With("repo", repo),
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -92,11 +93,11 @@ func storeInputs(tx *state.Txn, downloads map[string][]byte, now time.Time) {
 }
 
 func neededInputs(r state.Reader) remote.Pins {
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
+	active, ok := tables.RunningRevision(r, "")
 	if !ok {
 		return nil
 	}
-	revisions := slices.Collect(state.List[*object.Revision](r, ""))
+	revisions := timeline.Of("", slices.Collect(state.List[*object.Revision](r, "")))
 	return remote.KeptPins(active, revisions, tables.Cluster(r).Status.Head)
 }
 

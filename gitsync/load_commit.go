@@ -47,9 +47,10 @@ type loadedCommit struct {
 	isProposal         bool                      // it is only checked, so nothing may be decrypted
 
 	// These say what the revision has of other repositories.
-	spec   object.RevisionSpec  // only Base and Pins count
-	before *object.RevisionSpec // of the revision that was active at the load; nil if nothing was loaded
-	taken  []object.Pin         // see takeHeads
+	spec    object.RevisionSpec  // only Base and Pins count
+	before  *object.RevisionSpec // of the revision that was active at the load; nil if nothing was loaded
+	taken   []object.Pin         // see takeHeads
+	omitted []string             // the followed projects that stay as they run; see brokenProjects
 
 	fetcher   remote.Fetcher
 	inputs    []object.RemoteInput
@@ -93,6 +94,10 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 		next.Accepted = upgrade.Accepted(c.message)
 	}
 	set, desired, problems, err := LoadNext(ctx, l.loader, next, view)
+	if c.omitted = l.brokenProjects(ctx, trees, c, problems); len(c.omitted) > 0 {
+		next.Omitted = c.omitted
+		set, desired, problems, err = LoadNext(ctx, l.loader, next, view)
+	}
 	c.notes = append(c.ignored, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		c.problems = problems

@@ -22,7 +22,7 @@ import (
 func (c Config) ForPreviews(view state.Reader, submodule string) Config {
 	c.parent = new(c.own())
 	if submodule != "" {
-		c = c.For(tables.ActiveRevision(view).Spec.Pin(submodule))
+		c = c.For(tables.LatestRevision(view).Spec.Pin(submodule))
 	}
 	c.Branch = tables.StatusOf(view, submodule).Branch
 	c.CacheDir += "-previews"

@@ -193,6 +193,7 @@ type Next struct {
 	Accepted []string // the deferrals that it accepts; the others apply
 	Decrypt  bool     // see load.Options
 	Contexts load.Contexts
+	Omitted  []string // see load.Options
 }
 
 // LoadNext loads a tree as the cluster's next commit.
@@ -201,7 +202,7 @@ func LoadNext(
 ) (set load.Set, desired []plan.Desired, problems []object.Problem, err error) {
 	deferrals, notes := upgrade.Accept(upgrade.Current(r).Deferrals, next.Accepted)
 	options := load.Options{Decrypt: next.Decrypt, Branch: next.Branch, Deferrals: deferrals}
-	options.Contexts = next.Contexts
+	options.Contexts, options.Omitted = next.Contexts, next.Omitted
 	options.ActiveBuilds = slices.Collect(state.List[*object.ImageBuild](r, ""))
 	if cluster := tables.Cluster(r); cluster != nil && next.Branch == "" {
 		options.Branch = cluster.Status.Branch

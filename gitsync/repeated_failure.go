@@ -53,7 +53,7 @@ func repeatedFailure(r state.Reader, c loadedCommit) (first *object.Revision) {
 // fellBackToRunning reports whether a revision of a repository was rolled back to the commit of it that still runs.
 func fellBackToRunning(r state.Reader, rev *object.Revision, submodule string) bool {
 	fallback, ok := state.Get[*object.Revision](r, state.Key{Name: rev.Status.Fallback})
-	running := tables.ActiveRevision(r).Spec.CommitOf(submodule)
+	running := tables.LatestRevision(r).Spec.CommitOf(submodule)
 	return ok && rev.Spec.Submodule == submodule && fallback.Spec.CommitOf(submodule) == running
 }
 

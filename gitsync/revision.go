@@ -38,7 +38,7 @@ func (e *syncEnv) isActive(tip head) bool {
 
 // isActiveCommit is like isActive, but the last head may have been another commit.
 func (e *syncEnv) isActiveCommit(r state.Reader, tip head) bool {
-	status, active := e.status(r), tables.ActiveRevision(r)
+	status, active := e.status(r), tables.LatestRevision(r)
 	if status.Repo != e.repo || status.Path != e.Path {
 		return false
 	}
@@ -49,16 +49,21 @@ func (e *syncEnv) isActiveCommit(r state.Reader, tip head) bool {
 func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
 	cluster := a.getOrCreateCluster(tx).DeepCopy()
 	name := c.key().Name
-	old, known := state.Get[*object.Revision](tx, state.Key{Name: name})
-	isActive := known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld()
-	if isActive && p.Empty() && slices.Equal(old.Spec.Pins, c.spec.Pins) {
-		a.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
+	old := tables.ActiveRevision(tx, c.submodule)
+	isActive := old.Name == name && !old.IsRejectedOrHeld()
+	if isActive && p.Empty() && slices.Equal(tables.LatestRevision(tx).Spec.Pins, c.spec.Pins) {
+		a.recordHead(tx, cluster, c.head, cluster.Status.Revision) // the branch came back to the active commit
 		return
 	}
-	activation := PrepareActivation(tx, a.store.View(), newRevision(tx, c), p, now)
+	rev := newRevision(tx, c)
+	activation := PrepareActivation(tx, a.store.View(), rev, p, now)
 	c.baseline = activation.Baseline
-	supersedeOthers(tx, name, now)
-	upgrade.DropDeferrals(tx, name, activation.Fallback)
+	supersede(tx, &rev.Spec, now)
+	if base := tables.ActiveRevision(tx, ""); c.submodule != "" {
+		upgrade.DropDeferrals(tx, name, base.Name, base.Status.Fallback)
+	} else {
+		upgrade.DropDeferrals(tx, name, activation.Fallback)
+	}
 	recommendHolding(cluster, &c)
 	cluster.Status.SetFollowed(c.spec.Pins)
 	n := p.Counts
@@ -72,6 +77,7 @@ func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now 
 		Untouched:   int32(n.Untouched),
 		Parts:       partsToStore(tx, p),
 		Fallback:    activation.Fallback,
+		Rollback:    activation.Rollback,
 		Untried:     activation.Untried,
 	})
 	a.recordHead(tx, cluster, c.head, name)
@@ -220,16 +226,16 @@ func latestSequence(r state.Reader) (highest int64) {
 	return highest
 }
 
-// supersedeOthers marks every other Active Revision as Superseded. A revision that was reactivated by a rollback
-// becomes Converged instead. It has converged before, and its commit status must keep saying so.
-func supersedeOthers(tx *state.Txn, current string, now time.Time) {
+// supersede marks each Active Revision as Superseded whose commit no longer runs. A revision that was reactivated by a
+// rollback becomes Converged instead. It has converged before, and its commit status must keep saying so.
+func supersede(tx *state.Txn, running *object.RevisionSpec, now time.Time) {
 	for _, rev := range slices.Collect(state.List[*object.Revision](tx, "")) {
-		if rev.Name == current || rev.Status.Phase != object.RevisionActive {
+		if rev.Status.Phase != object.RevisionActive || rev.Spec.Commit == running.CommitOf(rev.Spec.Submodule) {
 			continue
 		}
 		superseded := rev.DeepCopy()
 		superseded.Status.Phase = object.RevisionSuperseded
-		if rev.Status.Fallback == rev.Name {
+		if rev.IsRestored() {
 			superseded.Status.Phase = object.RevisionConverged
 		}
 		superseded.Status.EndedAt = timestamp(now)

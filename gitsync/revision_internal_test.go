@@ -7,7 +7,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -20,7 +19,7 @@ func TestSyncKeepsConcurrentStatusUpdate(t *testing.T) {
 	for name, problems := range map[string][]object.Problem{"good": nil, "bad": {{Path: "a.yaml", Message: "no"}}} {
 		t.Run(name, func(t *testing.T) {
 			store := statetest.New(t, &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}})
-			f := &applier{syncEnv: &syncEnv{store: store, repo: "r", line: &submodules.Line{}}}
+			f := &applier{syncEnv: &syncEnv{store: store, repo: "r"}}
 			tries := 0
 			statetest.Update(t, store, func(tx *state.Txn) {
 				f.applyCommit(tx, loadedCommit{problems: problems}, time.Now())

@@ -2,11 +2,12 @@ package gitsync
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/cluster/rescue"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -14,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// RollBack rolls back from the failed active revision to its fallback, using the declarations saved in the store. It
+// RollBack rolls back from a failed active revision to its fallback, using the declarations saved in the store. It
 // marks the failed revision so that applyCommit never activates it again. If a rollback is impossible, it records why.
 // controllers/revision decides when to call it.
 func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject, now time.Time) {
@@ -27,10 +28,10 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 		tx.SetStatus(marked)
 		return
 	}
-	preserved, _ := plan.PreservedOnRollback(tx)
-	jobs := plan.JobsNotUndone(tx)
+	scope := tables.ScopeOf(tx, failed)
+	limits := describeLimits(tx, failed, scope)
 	failure := &object.Failure{Objects: culprits, Digest: plan.DigestOfSources(tx, culprits)}
-	p, problems := plan.RollBack(tx, PlanRules, now)
+	p, problems := plan.RollBack(tx, scope, PlanRules, now)
 	if len(problems) > 0 {
 		marked.Status.Fallback = ""
 		marked.Status.Problems = problemsToStore(tx, problems)
@@ -38,103 +39,101 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 		tx.SetStatus(marked)
 		return
 	}
-	marked.Status.RolledBack = true
-	if len(preserved) > 0 {
-		marked.Status.Message += " (protected, so not deleted by the rollback: " + display.FirstFew(preserved) + ")"
-	}
-	if len(jobs) > 0 {
-		marked.Status.Message += " (a rollback cannot undo what has run: " + display.FirstFew(jobs) + ")"
-	}
+	target, isKnown := reactivated(tx, fallback, failed, &p, now)
+	marked.Status.RolledBack, marked.Status.Fallback = true, target.Name
+	marked.Status.Message += limits
 	tx.SetStatus(marked)
 	recordFailure(tx, failed, failure)
-	if fallback.IsRejectedOrHeld() { // the branch came back to it, so its times no longer say when it was active
-		volumes.CancelDeletions(tx, time.Time{})
-	} else if since := cmp.Or(fallback.Status.EndedAt, fallback.Status.ActivatedAt); since != nil {
-		volumes.CancelDeletions(tx, since.Time)
+	cancelDeletionsAfter(tx, fallback, scope)
+	if scope.Only == "" {
+		cancelTransfersAfter(tx, fallback, culprits, now)
 	}
-	cancelTransfersAfter(tx, fallback, culprits, now)
-	target := reactivated(tx, fallback, failed, &p, now)
-	tx.Update(target)
-	tx.SetStatus(target)
+	if isKnown {
+		tx.Update(target)
+		tx.SetStatus(target)
+	} else {
+		tx.Create(target)
+	}
+	supersede(tx, &target.Spec, now)
 	cluster := tables.Cluster(tx).DeepCopy()
-	cluster.Status.Revision = fallback.Name
-	cluster.Status.SetFollowed(fallback.Spec.Pins)
+	cluster.Status.Revision = target.Name
+	cluster.Status.SetFollowed(target.Spec.Pins)
 	tx.SetStatus(cluster)
 }
 
-// reactivated returns the fallback of a failed revision after the rollback, whose plan is p.
-func reactivated(tx *state.Txn, fallback, failed *object.Revision, p *plan.Plan, now time.Time) *object.Revision {
-	target := fallback.DeepCopy()
-	target.Spec.Sequence = latestSequence(tx) + 1
-	if fallback.Status.Phase == object.RevisionFailed && submodules.StartsAfresh(fallback, failed.Spec.Submodule) {
-		target.Status.Fallback = fallback.Name
-		return target // this rollback has not repaired the other repository (P15)
+// cancelDeletionsAfter keeps the data that the commits after a revision have asked to delete.
+func cancelDeletionsAfter(tx *state.Txn, fallback *object.Revision, scope object.Scope) {
+	// The cluster's repository can delete the data of any project.
+	scope.Except = nil
+	if fallback.IsRejectedOrHeld() { // the branch came back to it, so its times no longer say when it was active
+		volumes.CancelDeletions(tx, scope, time.Time{})
+	} else if since := cmp.Or(fallback.Status.EndedAt, fallback.Status.ActivatedAt); since != nil {
+		volumes.CancelDeletions(tx, scope, since.Time)
+	}
+}
+
+// describeLimits says how a rollback differs from undoing exactly the failed commit. Call it before the rollback.
+func describeLimits(r state.Reader, failed *object.Revision, scope object.Scope) (text string) {
+	add := func(format string, names ...string) {
+		if len(names) > 0 {
+			text += fmt.Sprintf(" ("+format+")", display.FirstFew(names))
+		}
+	}
+	preserved, _ := plan.PreservedOnRollback(r, scope)
+	add("protected, so not deleted by the rollback: %s", preserved...)
+	add("a rollback cannot undo what has run: %s", plan.JobsNotUndone(r, scope)...)
+	add("the rollback leaves its changes to %s in place, where another commit was deployed", sparedBy(r, failed)...)
+	if effects := failed.Status.Rollback; effects != nil && effects.Undoes != "" {
+		const format = "the rollback also undoes what commit %s of the cluster's repository has changed in the " +
+			"project, until either repository has its next commit"
+		add(format, display.ShortCommit(effects.Undoes))
+	}
+	return text
+}
+
+// reactivated returns the revision that is active after a rollback, whose plan is p. It is new if its commit came with
+// one of the cluster's repository.
+func reactivated(
+	r state.Reader, fallback, failed *object.Revision, p *plan.Plan, now time.Time,
+) (_ *object.Revision, isKnown bool) {
+	spec, latest, scope := specAfterRollback(r, failed), tables.LatestRevision(r), tables.ScopeOf(r, failed)
+	target, isKnown := fallback, true
+	if fallback.Spec.Submodule != spec.Submodule {
+		target, isKnown = tables.RevisionOf(r, spec.Submodule, spec.Commit)
+	}
+	if !isKnown {
+		target = &object.Revision{Spec: *spec}
+		target.Name, target.Spec.Branch = object.RevisionName(spec.Submodule, spec.Commit), failed.Spec.Branch
+		target.Spec.Subject = "(the commit that ran before " + display.ShortCommit(failed.Spec.Commit) + ")"
+		target.Spec.CommitTime, target.Status.FetchedAt = fallback.Spec.CommitTime, fallback.Status.FetchedAt
+	}
+	target = target.DeepCopy()
+	target.Spec.Sequence = latestSequence(r) + 1
+	target.Spec.Base, target.Spec.Pins = spec.Base, spec.Pins
+	if spec.Submodule != "" { // what the cluster's repository declares stays as it is
+		target.Spec.Inputs = latest.Spec.Inputs
+		upgrade.Current(r).StoreIn(target)
 	}
 	target.SetRequestedDeletions(object.RequestedDeletions{}) // a commit message takes effect only once
-	target.SetBaseline(plan.RollbackBaseline(tx, failed))
+	target.SetBaseline(plan.RollbackBaseline(r, failed))
+	isInside := func(u object.UntriedConfig) bool { return scope.Covers(u.Workload.Namespace) }
+	isOutside := func(u object.UntriedConfig) bool { return !isInside(u) }
 	target.Status = object.RevisionStatus{
 		Phase:       object.RevisionActive,
-		FetchedAt:   fallback.Status.FetchedAt,
+		FetchedAt:   target.Status.FetchedAt,
 		ActivatedAt: timestamp(now),
 		Created:     int32(p.Counts.Created),
 		Changed:     int32(p.Counts.Changed + p.Counts.Replaced),
 		Deleted:     int32(p.Counts.Deleted),
 		Untouched:   int32(p.Counts.Untouched),
-		Parts:       partsToStore(tx, p),
-		Fallback:    fallback.Name,
-		Untried:     fallback.Status.Untried,
+		Parts:       partsToStore(r, p),
+		Fallback:    target.Name,
+		Untried: slices.Concat(
+			slices.DeleteFunc(slices.Clone(fallback.Status.Untried), isOutside),
+			slices.DeleteFunc(slices.Clone(latest.Status.Untried), isInside),
+		),
 	}
-	if fallback.Spec.Submodule != failed.Spec.Submodule { // its own repository has not moved
-		own, s := &fallback.Status, &target.Status
-		s.Created, s.Changed = own.Created, own.Changed
-		s.Deleted, s.Untouched = own.Deleted, own.Untouched
-		s.Parts = own.Parts
-	}
-	return target
-}
-
-// rollbackTarget returns the revision to roll back to if the commit after active fails. It returns "" if no revision is
-// known to work.
-func rollbackTarget(active *object.Revision) string {
-	s := &active.Status
-	switch {
-	case s.Phase == object.RevisionConverged:
-		return active.Name
-	case s.Phase == object.RevisionFailed && s.Fallback == active.Name:
-		return "" // the fallback itself has failed after a rollback
-	}
-	return s.Fallback
-}
-
-// prepareRollback returns the fallback of a new revision, and saves the declarations that the plan replaces. Call it
-// after the plan is applied in tx, since the plan may change spec.rollbackOnFailure. Call it before the new Revision is
-// stored.
-func prepareRollback(tx *state.Txn, rev *object.Revision, p *plan.Plan) string {
-	target := ""
-	active, ok := state.Get[*object.Revision](tx, state.Key{Name: tables.LastGoodRevision(tx)})
-	if cluster := tables.Cluster(tx); ok && cluster != nil && cluster.RollsBackOnFailure() {
-		target = rollbackTarget(active)
-		if submodules.StartsAfresh(active, rev.Spec.Submodule) {
-			target = active.Name
-		} else if continuesObservation(active, p) && state.Len[*object.LastGood](tx) > 0 {
-			target = active.Status.Fallback
-		}
-	}
-	hasFallback := target != "" && target != rev.Name
-	if !hasFallback || target == active.Name { // what was saved while the active revision was observed is outdated
-		tables.DeleteLastGood(tx)
-	}
-	if hasFallback {
-		p.SaveLastGood(tx)
-		rescue.KeepTaints(tx, rescue.IsOutOfService) // it states a fact, which no failure changes
-	}
-	return target
-}
-
-// continuesObservation reports whether a commit changes no object while the active revision is observed. It then takes
-// that revision's place: it fails with it, and is rolled back to the same fallback.
-func continuesObservation(active *object.Revision, p *plan.Plan) bool {
-	return active != nil && active.IsObserved() && len(p.Edits()) == 0
+	return target, isKnown
 }
 
 // wasRolledBack reports whether a commit has failed and must not be tried again.

@@ -23,7 +23,7 @@ func TestRollbackTargetMustHaveConverged(t *testing.T) {
 			rev := &object.Revision{}
 			rev.Name = "now"
 			rev.Status.Phase, rev.Status.Fallback = tc.phase, tc.fallback
-			if got := rollbackTarget(rev); got != tc.want {
+			if got, _ := lastProven(nil, rev, nil); got != tc.want {
 				t.Errorf("the next revision falls back to %q, want %q", got, tc.want)
 			}
 		})

@@ -142,7 +142,7 @@ func (a *applier) recordVerification(tx *state.Txn, c loadedCommit) {
 		return
 	}
 	verified := c.lastVerified
-	if cluster.Status.Revision != c.key().Name {
+	if tables.ActiveRevision(tx, a.submodule).Name != c.key().Name {
 		verified = cmp.Or(verified, a.status(tx).Verified)
 	}
 	changed := cluster.DeepCopy()

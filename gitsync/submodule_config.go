@@ -107,7 +107,7 @@ func cacheName(pin object.Pin) string {
 
 // removeUnusedCaches deletes the copies of submodules that are no longer followed.
 func (c Config) removeUnusedCaches(r state.Reader) {
-	pins := slices.Concat(tables.ActiveRevision(r).Spec.Pins, fallbackOf(r).Spec.Pins)
+	pins := slices.Concat(tables.LatestRevision(r).Spec.Pins, specAfterRollback(r, tables.ActiveRevision(r, "")).Pins)
 	dir := c.CacheDir + followedCacheSuffix
 	entries, _ := os.ReadDir(dir) // most clusters have none
 	for _, e := range entries {
@@ -116,11 +116,6 @@ func (c Config) removeUnusedCaches(r state.Reader) {
 			_ = os.RemoveAll(filepath.Join(dir, e.Name())) // the next commit tries again
 		}
 	}
-}
-
-func fallbackOf(r state.Reader) *object.Revision {
-	fallback, _ := state.Get[*object.Revision](r, state.Key{Name: tables.ActiveRevision(r).Status.Fallback})
-	return cmp.Or(fallback, &object.Revision{})
 }
 
 // hostGuard applies the servers' rule to a host that a commit has named. It travels in the context, because go-git has

@@ -3,13 +3,10 @@ package gitsync
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -19,7 +16,7 @@ func (f *follower) followSubmodules(ctx context.Context) error {
 	f.submodules.OnChange = func(r state.Reader) {
 		isBehind := func(submodule string) bool {
 			status := tables.StatusOf(r, submodule)
-			return status.Waiting != nil || status.Head != tables.ActiveRevision(r).Spec.CommitOf(submodule)
+			return status.Waiting != nil || status.Head != tables.LatestRevision(r).Spec.CommitOf(submodule)
 		}
 		f.submodules.Wake(isBehind)
 		if isBehind("") {
@@ -33,7 +30,6 @@ func (f *follower) followSubmodules(ctx context.Context) error {
 			return
 		}
 		sub.wake, sub.turn = wake, f.turn
-		sub.line = f.line
 		sub.applier.effects = f.applier.effects
 		_ = sub.follow(ctx) // it ends only with ctx
 	})
@@ -48,7 +44,7 @@ type otherRepositories struct {
 // mayGoNow reports whether a head that does not run deserves another try, because another repository has moved.
 func (f *follower) mayGoNow(ctx context.Context, tip head) bool {
 	view := f.store.View()
-	active := tables.ActiveRevision(view)
+	active := tables.LatestRevision(view)
 	rev, isKnown := tables.RevisionOf(view, f.submodule, tip.hash.String())
 	switch {
 	case !isKnown, rev.Status.RolledBack, f.isActiveCommit(view, tip), f.isQueued(view, tip):
@@ -62,25 +58,9 @@ func (f *follower) mayGoNow(ctx context.Context, tip head) bool {
 	})
 }
 
-// awaitedVerdict returns a *fetch.HostError while the rollout of another repository has no verdict, or another
-// repository has waited for a whole progress deadline.
-func (e *syncEnv) awaitedVerdict(r state.Reader) error {
-	reason := "its rollout has not ended yet; if it is stuck, revert it or wait for its progress deadline"
-	other, mustWait := submodules.Awaited(r, e.submodule)
-	if !mustWait {
-		reason = "its commit has waited longer, and goes first"
-		other, mustWait = e.line.Ahead(e.submodule, time.Now(), tables.Cluster(r).ProgressDeadline())
-	}
-	if !mustWait {
-		return nil
-	}
-	e.line.Join(e.submodule, time.Now(), 2*e.PollInterval())
-	return &fetch.HostError{Host: submodules.Title(other), Reason: reason}
-}
-
 // isOutdated reports whether another repository has moved since a commit was loaded.
 func (e *syncEnv) isOutdated(r state.Reader, c loadedCommit) bool {
-	active := &tables.ActiveRevision(r).Spec
+	active := &tables.LatestRevision(r).Spec
 	if c.before == nil {
 		return false
 	}
@@ -95,11 +75,12 @@ func (e *syncEnv) isOutdated(r state.Reader, c loadedCommit) bool {
 
 // neededCommits returns the commits of a repository that the commits of other repositories may be loaded with.
 func neededCommits(r state.Reader, submodule string) []plumbing.Hash {
-	active, fallback := &tables.ActiveRevision(r).Spec, &fallbackOf(r).Spec
-	if len(active.Pins) == 0 {
+	latest := &tables.LatestRevision(r).Spec
+	if len(latest.Pins) == 0 {
 		return nil
 	}
-	return []plumbing.Hash{plumbing.NewHash(active.CommitOf(submodule)), plumbing.NewHash(fallback.CommitOf(submodule))}
+	earlier := specAfterRollback(r, tables.RevisionIn(r, submodule))
+	return []plumbing.Hash{plumbing.NewHash(latest.CommitOf(submodule)), plumbing.NewHash(earlier.CommitOf(submodule))}
 }
 
 // keepRunningCommit fetches the repository's running commit, if the other repositories need it and the copy lacks it.

@@ -72,7 +72,7 @@ func (c *cluster) converge(submodule, commit string) {
 	c.t.Helper()
 	c.await(submodule+" at "+commit, func(r state.Reader) bool { return builds.ActiveCommit(r, submodule) == commit })
 	statetest.Update(c.t, c.store, func(tx *state.Txn) {
-		active := tables.ActiveRevision(tx).DeepCopy()
+		active := tables.LatestRevision(tx).DeepCopy()
 		active.Status.Phase = object.RevisionConverged
 		tx.SetStatus(active)
 	})
@@ -128,7 +128,7 @@ func TestP3UnreachableRepositoriesDelayNoOther(t *testing.T) {
 	if _, ok := state.Get[*corev1.Namespace](view, state.Key{Name: "app0"}); !ok {
 		t.Error("the unreachable application was deleted")
 	}
-	if strings.Contains(fmt.Sprint(status(view), tables.ActiveRevision(view).Spec), "hunter2") {
+	if strings.Contains(fmt.Sprint(status(view), tables.LatestRevision(view).Spec), "hunter2") {
 		t.Error("P11: the token is stored")
 	}
 
@@ -186,9 +186,9 @@ func TestQuietFollowedRepositoryGetsOnlyLookUps(t *testing.T) {
 	poll <- struct{}{}
 	for range commits {
 		view := c.await("a rollout", func(r state.Reader) bool {
-			return tables.ActiveRevision(r).Status.Phase == object.RevisionActive
+			return tables.LatestRevision(r).Status.Phase == object.RevisionActive
 		})
-		c.converge(tables.ActiveRevision(view).Spec.Submodule, tables.ActiveRevision(view).Spec.Commit)
+		c.converge(tables.LatestRevision(view).Spec.Submodule, tables.LatestRevision(view).Spec.Commit)
 	}
 	var quiet atomic.Int64
 	m.host.mu.Lock()

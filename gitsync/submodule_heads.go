@@ -5,6 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
@@ -56,7 +62,7 @@ func (t *Trees) Propose(
 
 // ofCommit sets c.spec, and returns the files that the commit's revision would have. It may set c.problems instead.
 func (t *Trees) ofCommit(ctx context.Context, c *loadedCommit) (load.Tree, error) {
-	c.spec, c.before = *t.Next(c.hash), &tables.ActiveRevision(t.view).Spec
+	c.spec, c.before = *t.Next(c.hash), &tables.LatestRevision(t.view).Spec
 	if t.config.submodule != "" {
 		return t.Of(ctx, &c.spec, c.objects)
 	}
@@ -174,4 +180,32 @@ func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declar
 		return fmt.Errorf("commit %s: %s", display.ShortCommit(pin.Commit), result.Text())
 	}
 	return nil
+}
+
+// brokenProjects returns the followed projects that have some of a commit's problems, but are invalid without that
+// commit too. A rollback can cause that, as when it takes away a variable that a newer commit needs.
+func (l *commitLoader) brokenProjects(
+	ctx context.Context, trees *Trees, c *loadedCommit, problems []object.Problem,
+) []string {
+	projectsWith := func(problems []object.Problem) sets.Set[string] {
+		projects := sets.New[string]()
+		for _, pin := range c.spec.Pins {
+			isInside := func(p object.Problem) bool { return strings.HasPrefix(p.Path, pin.Path+"/") }
+			if !hasMoved(c.before.Pin(pin.Name()), pin) && slices.ContainsFunc(problems, isInside) {
+				projects.Insert(pin.Name())
+			}
+		}
+		return projects
+	}
+	suspects := projectsWith(problems).Delete(c.submodule)
+	if len(suspects) == 0 {
+		return nil
+	}
+	tree, err := trees.Of(ctx, c.before, nil)
+	if err != nil {
+		return nil // the commit keeps its problems
+	}
+	running := Next{Tree: remote.WithFetcher(tree, storedInputs{view: trees.view}), Decrypt: !c.isProposal}
+	_, _, problems, _ = LoadNext(ctx, l.loader, running, trees.view) // after an error, there are no problems
+	return sets.List(suspects.Intersection(projectsWith(problems)))
 }

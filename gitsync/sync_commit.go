@@ -25,7 +25,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 		if err := f.commits.takeHeads(ctx, &loaded); err != nil {
 			return err
 		}
-		if err := f.takeTurn(ctx, tip); err != nil {
+		if err := f.turn.Acquire(ctx, 1); err != nil {
 			return err
 		}
 		defer f.turn.Release(1)
@@ -46,30 +46,10 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 	return "activate", storeErr
 }
 
-// takeTurn acquires f.turn, unless the commit has to wait for a verdict anyway. A commit of the cluster's repository is
-// loaded once even then, because it may be a rescue.
-func (f *follower) takeTurn(ctx context.Context, tip head) error {
-	if err := f.turn.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	mayBeRescue := f.submodule == "" && tip.hash != f.patientHead
-	if err := f.awaitedVerdict(f.store.View()); err != nil && !mayBeRescue {
-		f.turn.Release(1)
-		return err
-	}
-	return nil
-}
-
 func (f *follower) storeCommit(ctx context.Context, c loadedCommit, since time.Time) error {
 	result, err := f.applier.storeCommit(ctx, c)
-	if result.postponed != nil {
-		f.patientHead = c.hash
-	}
 	if err != nil {
 		return err
-	}
-	if !result.isQueued {
-		f.line.Leave(f.submodule)
 	}
 	view := f.store.View()
 	f.rejectedBy, f.synced = c.rejectedBy, otherRepositories{f.status(view).Revision, c.taken}

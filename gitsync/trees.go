@@ -49,7 +49,7 @@ func (t *Trees) Close() {
 
 // Next returns what a revision would consist of if the Config's repository moved to a commit, and no other did.
 func (t *Trees) Next(commit plumbing.Hash) *object.RevisionSpec {
-	active, submodule := &tables.ActiveRevision(t.view).Spec, t.config.submodule
+	active, submodule := &tables.LatestRevision(t.view).Spec, t.config.submodule
 	next := &object.RevisionSpec{Commit: commit.String(), Submodule: submodule}
 	next.Pins = submodules.Move(active.Pins, submodule, next.Commit)
 	if submodule != "" {

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,9 +23,15 @@ import (
 // expectations are those of a revision's baseline.
 type expectations map[Ref]object.Expectation
 
-// expectations returns those of the active revision, unless it has converged.
+// expectations returns those of the active revisions that have not converged.
 func (in *inputs) expectations() expectations {
-	return oncePerRound(in, func() expectations { return expectationsOf(activeRevision(in.view), in.baselines) })
+	return oncePerRound(in, func() expectations {
+		all := expectations{}
+		for _, rev := range tables.ActiveRevisions(in.view) {
+			maps.Copy(all, expectationsOf(in.view, rev, in.baselines))
+		}
+		return all
+	})
 }
 
 // expected returns the zero value for a subject that the commit does not affect.
@@ -50,25 +57,16 @@ func workloadRefOf(view state.Reader, pod *corev1.Pod) Ref {
 	return RefOf(pod)
 }
 
-func expectationsOf(rev *object.Revision, baselines *object.BaselineCache) expectations {
-	if rev == nil || rev.Status.Phase == object.RevisionConverged {
+func expectationsOf(view state.Reader, rev *object.Revision, baselines *object.BaselineCache) expectations {
+	if rev.Status.Phase == object.RevisionConverged {
 		return nil
 	}
-	baseline, _ := baselines.Get(rev) // the revision fails if that is unreadable
+	baseline, _ := tables.BaselineOf(view, rev, baselines) // the revision fails if that is unreadable
 	all := make(expectations, len(baseline.Expected))
 	for _, e := range baseline.Expected {
 		all[Ref(e.Subject)] = e
 	}
 	return all
-}
-
-func activeRevision(view state.Reader) *object.Revision {
-	cluster := tables.Cluster(view)
-	if cluster == nil {
-		return nil
-	}
-	rev, _ := state.Get[*object.Revision](view, state.Key{Name: cluster.Status.Revision})
-	return rev
 }
 
 // Comparison tells what is worse now than before a revision.

@@ -23,6 +23,7 @@ const maxLines = 3
 // Commit is a commit that is being activated.
 type Commit struct {
 	Before, After state.Reader
+	Submodule     string // the commit's repository; "" for the cluster's
 	// Edits has each object that the commit creates, changes or deletes, with a function that finds the changed lines.
 	Edits map[object.Subject]func() []string
 }
@@ -65,6 +66,7 @@ type expecter struct {
 	before, after *snapshot
 	edits         map[object.Subject]func() []string
 	editsByKind   map[string][]Ref
+	previous      *object.Revision
 	inherited     expectations // those of the previous revision, unless it has converged
 
 	expected expectations
@@ -88,7 +90,12 @@ func newExpecter(commit Commit, now time.Time) *expecter {
 	for _, refs := range x.editsByKind {
 		slices.SortFunc(refs, Ref.Compare)
 	}
-	x.inherited = x.before.expectations()
+	x.previous = tables.RevisionIn(commit.Before, commit.Submodule)
+	x.inherited = expectationsOf(commit.Before, x.previous, nil)
+	if x.previous.Spec.Submodule != commit.Submodule { // the commit takes only its own project over
+		isOutside := func(ref Ref, _ object.Expectation) bool { return ref.Namespace != commit.Submodule }
+		maps.DeleteFunc(x.inherited, isOutside)
+	}
 	return x
 }
 
@@ -317,9 +324,8 @@ func (x *expecter) addIfBroken(subject Ref, causes []Ref) {
 // addUnfinished adds what the previous revision still waits for. Once that has failed, its Services and hosts count as
 // already broken, so that a later commit can converge without them.
 func (x *expecter) addUnfinished() {
-	previous := activeRevision(x.before.view)
 	for subject := range x.inherited {
-		isUndecided := previous.Status.Phase == object.RevisionActive && !x.retired[subject]
+		isUndecided := x.previous.Status.Phase == object.RevisionActive && !x.retired[subject]
 		if isUndecided || isLongRunning(subject) {
 			x.add(subject, object.Expectation{}, nil)
 		}
@@ -348,7 +354,7 @@ func (x *expecter) revisionOf(subject Ref) string {
 	if !isInherited || len(x.causes[subject]) > 0 {
 		return ""
 	}
-	return cmp.Or(earlier.Revision, activeRevision(x.before.view).Name)
+	return cmp.Or(earlier.Revision, x.previous.Name)
 }
 
 func (x *expecter) linesOf(subject Ref) (lines []string) {

@@ -75,11 +75,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 
 // untriedConfig returns a step if the configuration of a Pod has changed since a container of its workload last worked.
 func untriedConfig(in *inputs, pod *corev1.Pod) []Step {
-	rev := activeRevision(in.view)
-	if rev == nil {
-		return nil
-	}
-	for _, u := range rev.Status.Untried {
+	for _, u := range tables.LatestRevision(in.view).Status.Untried {
 		if Ref(u.Workload) == workloadRefOf(in.view, pod) && u.Reaches(pod) && hasRunSince(pod, u.Since.Time) {
 			commit := display.ShortCommit(u.Revision)
 			const format = "no container has worked with %s %s since commit %s changed it"

@@ -265,8 +265,8 @@ func openedPorts(pod *corev1.Pod) (ports []int32) {
 
 // predatesCommit reports whether a Pod already ran when the active revision was activated.
 func predatesCommit(in *inputs, pod *corev1.Pod) bool {
-	rev := activeRevision(in.view)
-	return rev != nil && rev.Status.ActivatedAt != nil && lastStart(pod).Before(rev.Status.ActivatedAt.Time)
+	activatedAt := tables.RevisionIn(in.view, pod.Namespace).Status.ActivatedAt
+	return activatedAt != nil && lastStart(pod).Before(activatedAt.Time)
 }
 
 // socketsText lists what a Pod listens on, such as "8080, 127.0.0.1:9000".

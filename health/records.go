@@ -42,9 +42,8 @@ func judgeRecords(in *inputs, subject Ref) verdict {
 	}
 	if rev, ok := obj.(*object.Revision); ok {
 		in.watch(Ref{Kind: kindCluster, Part: partRecords})
-		active := activeRevision(in.view)
-		isInUse := active != nil && rev.Name == active.Name || rev.Name == tables.LastGoodRevision(in.view)
-		if !isInUse {
+		isActive := rev.Name == tables.ActiveRevision(in.view, rev.Spec.Submodule).Name
+		if !isActive && rev.Name != tables.LastGoodRevision(in.view) {
 			return verdict{}
 		}
 	}

@@ -37,7 +37,7 @@ type Commit struct {
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
-	if p.preview == "" {
+	if p.scope.Only == "" {
 		releases.BeforeCommit(tx, cmp.Or[state.Reader](p.progress, tx))
 	}
 	passwords := p.leftPasswords(tx)

@@ -31,7 +31,7 @@ func (p *Plan) Baseline(r state.Reader, previous *object.Revision) (b object.Bas
 	if previous == nil || tables.Level(r) < object.HealthLevel {
 		return b
 	}
-	b.Namespaces, b.Confined = p.scope(r, previous)
+	b.Namespaces, b.Confined = p.reach(r, previous)
 	inherited := previous.Baseline().Unaffected
 	var changes *changeIndex // most commits find nothing unavailable
 	for obj, timedOut := range unavailable(r) {
@@ -50,9 +50,9 @@ func (p *Plan) Baseline(r state.Reader, previous *object.Revision) (b object.Bas
 	return b
 }
 
-// scope returns the namespaces that have changed since the last converged revision. isConfined is false if the changes
+// reach returns the namespaces that have changed since the last converged revision. isConfined is false if the changes
 // may reach further: they are cluster-scoped, transfer volumes, or can preempt Pods.
-func (p *Plan) scope(r state.Reader, previous *object.Revision) (namespaces []string, isConfined bool) {
+func (p *Plan) reach(r state.Reader, previous *object.Revision) (namespaces []string, isConfined bool) {
 	inherited := previous.Baseline()
 	if previous.Status.Phase == object.RevisionConverged {
 		inherited = object.Baseline{Confined: true}
@@ -79,9 +79,8 @@ func RollbackBaseline(r state.Reader, failed *object.Revision) (b object.Baselin
 	if tables.Level(r) < object.HealthLevel {
 		return b
 	}
-	undone := failed.Baseline()
-	b.Unaffected = undone.Unaffected
-	b.Only, b.Except = undone.Only, undone.Except
+	undone, _ := tables.BaselineOf(r, failed, nil) // it was readable for the verdict
+	b.Unaffected, b.Scope = undone.Unaffected, undone.Scope
 	for _, e := range undone.Expected {
 		if !e.New {
 			e.Lines = nil

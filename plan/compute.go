@@ -29,12 +29,17 @@ import (
 // file and line. An object is not compared if its declaration is byte-identical to the declaration recorded in its
 // Source.
 func Compute(desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
-	c := &planner{rules: rules, reader: r, desired: desired}
+	return ComputeIn(object.Scope{}, desired, rules, r)
+}
+
+// ComputeIn is like Compute, but leaves the objects outside a scope as they are, whether or not they are desired.
+func ComputeIn(scope object.Scope, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
+	c := &planner{rules: rules, reader: r, desired: desired, plan: Plan{scope: scope}}
 	return c.compute()
 }
 
 func (c *planner) compute() (Plan, []object.Problem) {
-	if len(c.desired) == 0 && c.plan.preview == "" && hasExistingState(c.reader) {
+	if len(c.desired) == 0 && !c.isPreview && hasExistingState(c.reader) {
 		// An empty tree is most likely a mistake, so it is never taken as a request to delete everything.
 		const message = "nothing is declared, which is most likely a mistake, so the cluster is left unchanged: " +
 			"check --path and .mainstayignore"
@@ -43,7 +48,11 @@ func (c *planner) compute() (Plan, []object.Problem) {
 	sources, live := SourcesOf(c.desired, c.reader), liveObjects(c.desired, c.reader)
 	c.plan.Changes = make([]Change, 0, countMissing(live))
 	for i := range c.desired {
-		c.planObject(&c.desired[i], sources[i], live[i])
+		if d := &c.desired[i]; c.plan.scope.Covers(d.namespace()) {
+			c.planObject(d, sources[i], live[i])
+		} else {
+			c.addChange(Change{Action: Record, Kind: d.Kind})
+		}
 	}
 	c.checkScope()
 	c.addBuiltinNamespaces()
@@ -86,6 +95,7 @@ type planner struct {
 	// isRollback is set when restoring previously active declarations. They are known to be valid, so
 	// updates are not validated: Kubernetes would reject reverting an immutable ConfigMap, for example.
 	isRollback  bool
+	isPreview   bool
 	admission   *admission.Policy         // built on first use: see admissionPolicy
 	inventories []*object.Inventory       // the desired ones, found on first use
 	resized     map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size

@@ -209,9 +209,9 @@ func TestRollBackRestoresDigests(t *testing.T) {
 	good := withPassword("ENC a hunter2")
 	activateDecrypted(t, s, good)
 	p := activateDecrypted(t, s, withPassword("ENC b hunter3"))
-	statetest.Update(t, s, p.SaveLastGood)
+	statetest.Update(t, s, func(tx *state.Txn) { p.SaveLastGood(tx, object.Scope{}) })
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if _, problems := plan.RollBack(tx, rules, time.Unix(2000, 0)); len(problems) > 0 {
+		if _, problems := plan.RollBack(tx, object.Scope{}, rules, time.Unix(2000, 0)); len(problems) > 0 {
 			t.Fatal(problems)
 		}
 	})

@@ -80,8 +80,8 @@ func (d *failureDigest) String() string {
 }
 
 // JobsNotUndone names the Jobs that have run, or begun to, since the last good revision. Call it before RollBack.
-func JobsNotUndone(r state.Reader) (names []string) {
-	for lastGood := range state.List[*object.LastGood](r, "") {
+func JobsNotUndone(r state.Reader, scope object.Scope) (names []string) {
+	for lastGood := range tables.LastGoods(r, scope) {
 		source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
 		if !isDeclared || source.Run() == "" || source.Run() == lastGood.Annotations[object.RunAnnotation] {
 			continue

@@ -34,7 +34,7 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 	change.awaitsRun = isActive(change.Before)
 	name := object.JobResultName(change.Key.Name, change.Source.Run())
 	_, ran := state.Get[*object.JobResult](c.reader, state.Key{Namespace: change.Key.Namespace, Name: name})
-	isReused := ran && (c.isRollback || !endsFallback(c.reader))
+	isReused := ran && (c.isRollback || !endsFallback(c.reader, change.Key.Namespace))
 	if isReused || c.willSkip(change.Key) {
 		change.Action = Update // the new Job finishes without a Pod
 	}
@@ -42,20 +42,21 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 	return true
 }
 
-// endsFallback reports whether the next commit's fallback is the active revision, in place of an earlier one.
-func endsFallback(r state.Reader) bool {
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
-	return ok && active.Status.Phase == object.RevisionConverged && active.Status.Fallback != active.Name
+// endsFallback reports whether a namespace's next fallback is its active revision, in place of an earlier one.
+func endsFallback(r state.Reader, namespace string) bool {
+	active := tables.RevisionIn(r, namespace)
+	return active.Status.Phase == object.RevisionConverged && !active.IsRestored()
 }
 
-// forgetEarlierRuns deletes the JobResults that were kept for a rollback of the active revision. So a revert runs its
-// Jobs again, also while that revision is observed.
+// forgetEarlierRuns deletes the JobResults that were kept for a rollback, in the namespaces that the plan edits. So a
+// revert runs its Jobs again, also while the active revision is observed.
 func (p *Plan) forgetEarlierRuns(tx *state.Txn) {
-	if !endsFallback(tx) || len(p.Edits()) == 0 {
-		return
+	isEdited := map[string]bool{}
+	for edit := range p.Edits() {
+		isEdited[edit.Namespace] = true
 	}
 	for _, result := range slices.Collect(state.List[*object.JobResult](tx, "")) {
-		if !tables.IsCurrentResult(tx, result) {
+		if isEdited[result.Namespace] && !tables.IsCurrentResult(tx, result) && endsFallback(tx, result.Namespace) {
 			tx.Delete(result)
 		}
 	}

@@ -97,7 +97,7 @@ type Plan struct {
 	Counts  Counts
 
 	desired   []Desired
-	preview   string            // the namespace, if the plan is that of a preview
+	scope     object.Scope      // what the plan may change
 	transfers []transferRequest // see RequestTransfers
 	intent    Intent
 	kept      []*corev1.PersistentVolume // the volumes whose deletion is cancelled

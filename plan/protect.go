@@ -81,14 +81,14 @@ func (p *Plan) protectedDeletions(r state.Reader) (names []string) {
 // PreservedOnRollback names the protected objects that were added since the last good revision. RollBack leaves them
 // declared, because nobody has confirmed their deletion. It also returns their Source keys, and those of the new
 // Namespaces and CustomResourceDefinitions that they need.
-func PreservedOnRollback(r state.Reader) (names []string, sources map[state.Key]bool) {
+func PreservedOnRollback(r state.Reader, scope object.Scope) (names []string, sources map[state.Key]bool) {
 	sources = map[state.Key]bool{}
 	preserve := func(source state.Key) {
 		if lastGood, changed := state.Get[*object.LastGood](r, source); changed && lastGood.Spec.Kind == "" {
 			sources[source] = true
 		}
 	}
-	for lastGood := range state.List[*object.LastGood](r, "") {
+	for lastGood := range tables.LastGoods(r, scope) {
 		source, declared := state.Get[*object.Source](r, state.KeyOf(lastGood))
 		if !declared || lastGood.Spec.Kind != "" {
 			continue

@@ -111,15 +111,15 @@ func TestRollbackKeepsProtectedObjects(t *testing.T) {
 			t.Fatalf("problems: %v", problems)
 		}
 		plan.Apply(tx, p, commitB, time.Unix(1000, 0))
-		p.SaveLastGood(tx)
+		p.SaveLastGood(tx, object.Scope{})
 	})
-	got, _ := plan.PreservedOnRollback(s.View())
+	got, _ := plan.PreservedOnRollback(s.View(), object.Scope{})
 	want := []string{"ConfigMap shop/c", "Widget shop/w"}
 	if !slices.Equal(got, want) {
 		t.Errorf("spared: %q, want %q", got, want)
 	}
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if p, problems := plan.RollBack(tx, rules, time.Unix(2000, 0)); p.Counts.Deleted != 1 {
+		if p, problems := plan.RollBack(tx, object.Scope{}, rules, time.Unix(2000, 0)); p.Counts.Deleted != 1 {
 			t.Errorf("p.Counts %+v, problems %v; want only the Deployment deleted", p.Counts, problems)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // prune deletes objects that are no longer declared.
@@ -15,7 +16,8 @@ func (c *planner) prune() {
 	}
 	for source := range sources {
 		kind, key, ok := DeclaredObject(source)
-		if !ok || c.isDeclared(kind.Resource, key) {
+		isInScope := c.plan.scope.Covers(tables.NamespaceOfSource(state.KeyOf(source)))
+		if !ok || !isInScope || c.isDeclared(kind.Resource, key) {
 			continue
 		}
 		if kind.Singleton && !c.isRollback {

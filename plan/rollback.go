@@ -11,16 +11,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// SaveLastGood saves the previous declaration of each object that the plan changes, so that RollBack can restore that
-// declaration. An older saved declaration is never overwritten.
-func (p *Plan) SaveLastGood(tx *state.Txn) {
+// SaveLastGood saves the previous declaration of each object that the plan changes in a scope, so that RollBack can
+// restore that declaration. An older saved declaration is never overwritten.
+func (p *Plan) SaveLastGood(tx *state.Txn, scope object.Scope) {
 	for i := range p.Changes {
 		c := &p.Changes[i]
-		if c.Source == nil && !c.Undeclared {
+		key := tables.SourceKey(c.Kind, c.Key)
+		if c.Source == nil && !c.Undeclared || !scope.Covers(tables.NamespaceOfSource(key)) {
 			continue
 		}
 		lastGood := &object.LastGood{}
-		key := tables.SourceKey(c.Kind, c.Key)
 		lastGood.Namespace, lastGood.Name = key.Namespace, key.Name
 		if c.OldSource != nil {
 			lastGood.Annotations, lastGood.Spec = c.OldSource.Annotations, c.OldSource.Spec
@@ -31,11 +31,11 @@ func (p *Plan) SaveLastGood(tx *state.Txn) {
 	}
 }
 
-// RollBack restores the declarations from before the first plan that SaveLastGood saved. It needs only the store, not
-// the repository. It deletes nothing that PreservedOnRollback names. If there are problems, it writes nothing.
-func RollBack(tx *state.Txn, rules Rules, now time.Time) (Plan, []object.Problem) {
-	c := &planner{rules: rules, reader: tx, isRollback: true}
-	_, preserved := PreservedOnRollback(tx)
+// RollBack restores a scope's declarations from before the first plan that SaveLastGood saved. It needs only the store,
+// not the repository. It deletes nothing that PreservedOnRollback names. If there are problems, it writes nothing.
+func RollBack(tx *state.Txn, scope object.Scope, rules Rules, now time.Time) (Plan, []object.Problem) {
+	c := &planner{rules: rules, reader: tx, isRollback: true, plan: Plan{scope: scope}}
+	_, preserved := PreservedOnRollback(tx, scope)
 	c.declareLastGood(preserved)
 	if len(c.problems) > 0 {
 		return Plan{}, c.problems
@@ -49,7 +49,7 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Plan, []object.Problem
 	for i := range p.Changes {
 		p.Changes[i].write(tx, retained, now)
 	}
-	restoreSources(tx, preserved)
+	restoreSources(tx, scope, preserved)
 	p.withdrawRequiredBackups(tx)
 	return p, nil
 }
@@ -59,11 +59,12 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Plan, []object.Problem
 func (c *planner) declareLastGood(preserved map[state.Key]bool) {
 	for source := range activeSources(c.reader, "") {
 		key := state.KeyOf(source)
-		if _, changed := state.Get[*object.LastGood](c.reader, key); !changed || preserved[key] {
+		_, changed := state.Get[*object.LastGood](c.reader, key)
+		if !changed || preserved[key] || !c.plan.scope.Covers(tables.NamespaceOfSource(key)) {
 			c.addRecordedDeclaration(source.Namespace, &source.Spec)
 		}
 	}
-	for lastGood := range state.List[*object.LastGood](c.reader, "") {
+	for lastGood := range tables.LastGoods(c.reader, c.plan.scope) {
 		if lastGood.Spec.Kind != "" {
 			c.addRecordedDeclaration(lastGood.Namespace, &lastGood.Spec)
 		}
@@ -101,8 +102,8 @@ func (c *planner) addRecordedDeclaration(namespace string, spec *object.SourceSp
 }
 
 // restoreSources restores the saved Sources and deletes the saved copies.
-func restoreSources(tx *state.Txn, preserved map[state.Key]bool) {
-	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
+func restoreSources(tx *state.Txn, scope object.Scope, preserved map[state.Key]bool) {
+	for _, lastGood := range slices.Collect(tables.LastGoods(tx, scope)) {
 		source, declared := state.Get[*object.Source](tx, state.KeyOf(lastGood))
 		switch {
 		case lastGood.Spec.Kind != "" && declared:

@@ -84,13 +84,13 @@ func TestRollbackRestoresAllDeclarations(t *testing.T) {
 			want, settings := allDeclared(t, s.View()), normalizedJSON(t, firstOf[*object.Cluster](s.View()))
 			for _, tree := range later {
 				p := activate(t, s, tree, commitB)
-				statetest.Update(t, s, func(tx *state.Txn) { p.SaveLastGood(tx) })
+				statetest.Update(t, s, func(tx *state.Txn) { p.SaveLastGood(tx, object.Scope{}) })
 			}
 			if cmp.Equal(want, allDeclared(t, s.View())) {
 				t.Fatal("the later commits change nothing, so the test shows nothing")
 			}
 			statetest.Update(t, s, func(tx *state.Txn) {
-				if _, problems := plan.RollBack(tx, rules, time.Unix(2000, 0)); len(problems) > 0 {
+				if _, problems := plan.RollBack(tx, object.Scope{}, rules, time.Unix(2000, 0)); len(problems) > 0 {
 					t.Errorf("problems: %v", problems)
 				}
 			})

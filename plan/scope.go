@@ -24,7 +24,7 @@ func activeSources(r state.Reader, namespace string) iter.Seq[*object.Source] {
 func countActiveSources(r state.Reader) int {
 	n := state.Len[*object.Source](r)
 	for namespace := range tables.PreviewNamespaces(r) {
-		n -= len(previewSources(r, namespace))
+		n -= len(sourcesIn(r, namespace))
 	}
 	return n
 }
@@ -38,7 +38,8 @@ func countActiveObjects(r state.Reader) int {
 	return n
 }
 
-func previewSources(r state.Reader, namespace string) []*object.Source {
+// sourcesIn returns the declarations in a namespace, and that of the Namespace itself.
+func sourcesIn(r state.Reader, namespace string) []*object.Source {
 	sources := slices.Collect(state.List[*object.Source](r, namespace))
 	name := object.SourceName(object.KindFor[*corev1.Namespace](), namespace)
 	if own, ok := state.Get[*object.Source](r, state.Key{Name: name}); ok {
@@ -49,7 +50,8 @@ func previewSources(r state.Reader, namespace string) []*object.Source {
 
 // ComputePreview is Compute for the namespace of one preview.
 func ComputePreview(namespace string, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
-	c := &planner{rules: rules, reader: r, desired: desired, plan: Plan{preview: namespace}}
+	c := &planner{rules: rules, reader: r, desired: desired, isPreview: true}
+	c.plan.scope.Only = namespace
 	return c.compute()
 }
 
@@ -68,32 +70,36 @@ func RemovePreviewRoutes(tx *state.Txn, namespace string, rules Rules, now time.
 
 // prunable yields the declarations that the plan deletes unless they are desired, and counts them.
 func (c *planner) prunable() (iter.Seq[*object.Source], int) {
-	if c.plan.preview == "" {
+	if c.plan.scope.Only == "" {
 		return activeSources(c.reader, ""), countActiveSources(c.reader)
 	}
-	sources := previewSources(c.reader, c.plan.preview)
+	sources := sourcesIn(c.reader, c.plan.scope.Only)
 	return slices.Values(sources), len(sources)
 }
 
 // checkScope keeps a preview inside its namespace, and commits out of it.
 func (c *planner) checkScope() {
 	previews := tables.PreviewNamespaces(c.reader)
-	if c.plan.preview == "" && len(previews) == 0 {
+	if !c.isPreview && len(previews) == 0 {
 		return
 	}
 	for i := range c.desired {
 		d := &c.desired[i]
-		namespace := d.Object.GetNamespace()
-		_, isNamespace := d.Object.(*corev1.Namespace)
-		if isNamespace {
-			namespace = d.Object.GetName()
-		}
-		switch {
-		case c.plan.preview != "" && namespace != c.plan.preview:
+		namespace := d.namespace()
+		switch _, isNamespace := d.Object.(*corev1.Namespace); {
+		case c.isPreview && !c.plan.scope.Covers(namespace):
 			c.addProblem(d, object.CodeAdmissionDenied, "", "is outside the preview's project: remove this key")
-		case c.plan.preview == "" && isNamespace && previews.Has(namespace):
+		case !c.isPreview && isNamespace && previews.Has(namespace):
 			const text = "%s still belongs to a preview: use another name, or push again once it is gone"
 			c.addProblem(d, object.CodeConflict, "metadata.name", fmt.Sprintf(text, namespace))
 		}
 	}
+}
+
+// namespace returns the namespace that a declaration belongs to. A Namespace belongs to itself.
+func (d *Desired) namespace() string {
+	if _, isNamespace := d.Object.(*corev1.Namespace); isNamespace {
+		return d.Object.GetName()
+	}
+	return d.Object.GetNamespace()
 }

@@ -51,18 +51,20 @@ func appliedSince(view *state.Snapshot, newest string) (applied []record) {
 	if start < 0 {
 		return nil
 	}
-	undoneUntil, before := "", all[start].sequence()
+	undoneUntil, before := map[string]string{}, all[start].sequence() // by submodule
 	for _, r := range all[start:] {
-		if status := &r.Revision.Status; status.RolledBack && undoneUntil == "" {
-			undoneUntil = status.Fallback
+		repository := r.Revision.Spec.Submodule
+		if status := &r.Revision.Status; status.RolledBack && undoneUntil[repository] == "" {
+			undoneUntil[repository] = status.Fallback
 		}
-		if undoneUntil != "" && undoneUntil != r.Revision.Name {
+		fallback := undoneUntil[repository]
+		if fallback != "" && fallback != r.Revision.Name {
 			continue
 		}
-		if undoneUntil == "" && hasReturned(all, r.sequence(), before) {
+		if fallback == "" && hasReturned(all, r, before) {
 			break
 		}
-		undoneUntil, before = "", r.sequence()
+		undoneUntil[repository], before = "", r.sequence()
 		applied = append(applied, r)
 	}
 	return applied
@@ -88,11 +90,13 @@ func (r record) sequence() int64 {
 	return r.Revision.Spec.Sequence
 }
 
-// hasReturned reports whether a commit became active again between two sequence numbers, without a plan.
-func hasReturned(all []record, after, before int64) bool {
+// hasReturned reports whether a commit of a record's repository became active again, without a plan, between that
+// record and a sequence number.
+func hasReturned(all []record, after record, before int64) bool {
 	return slices.ContainsFunc(all, func(r record) bool {
-		n := r.Revision.Spec.Sequence
-		return n != r.sequence() && after < n && n < before
+		n, isOwn := r.Revision.Spec.Sequence, r.Revision.Spec.Submodule == after.Revision.Spec.Submodule
+		isBetween := after.sequence() < n && n < before
+		return isOwn && isBetween && n != r.sequence()
 	})
 }
 

@@ -17,10 +17,18 @@ import (
 )
 
 // period is a span of time that includes both of its ends. A zero end is open.
-type period struct{ from, until time.Time }
+type period struct {
+	from, until time.Time
+	scope       object.Scope // other repositories deploy at the same time
+}
 
 func (p period) contains(t time.Time) bool {
 	return !t.Before(p.from) && (p.until.IsZero() || !t.After(p.until))
+}
+
+// hasPod reports whether a Pod was created in the period and in its scope.
+func (p period) hasPod(namespace string, created time.Time) bool {
+	return p.scope.Covers(namespace) && p.contains(created)
 }
 
 // periodOf returns when a commit was active. For the commit "", it returns all time.
@@ -54,15 +62,16 @@ func commitError(format, commit string) error {
 	return apierrors.NewBadRequest(fmt.Sprintf(format, commit))
 }
 
-// activePeriod returns when a revision was last active. That ends with its rollback, or with the next revision.
+// activePeriod returns when a revision was last active. That ends with its rollback, or with its repository's next one.
 func activePeriod(view state.Reader, revision *object.Revision) period {
-	p := period{from: revision.Status.ActivatedAt.Time}
+	p := period{from: revision.Status.ActivatedAt.Time, scope: revision.Baseline().Scope}
 	if revision.Status.RolledBack && revision.Status.EndedAt != nil {
 		p.until = revision.Status.EndedAt.Time
 		return p
 	}
 	for later := range state.List[*object.Revision](view, "") {
-		if later.Spec.Sequence <= revision.Spec.Sequence || later.Status.ActivatedAt == nil {
+		isSuccessor := later.Spec.Submodule == revision.Spec.Submodule && later.Spec.Sequence > revision.Spec.Sequence
+		if !isSuccessor || later.Status.ActivatedAt == nil {
 			continue
 		}
 		// A rollback to a revision overwrites its ActivatedAt. FetchedAt is then closest to its first activation.

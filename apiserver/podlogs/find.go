@@ -53,7 +53,7 @@ func (x *Index) Find(r *http.Request, view state.Reader, q Query) (podlog.List, 
 	var list podlog.List
 	if q.Deleted {
 		pods, complete := x.deletedPods(r.Context(), view, func(p podlog.Pod) bool {
-			return created.contains(p.Created) && q.matches(p)
+			return created.hasPod(p.Namespace, p.Created) && q.matches(p)
 		})
 		list = podlog.List{Pods: pods, Incomplete: !complete}
 	}
@@ -84,7 +84,7 @@ func (x *Index) FindDeleted(r *http.Request, view state.Reader, key state.Key, u
 func livePods(view state.Reader, q *Query, created period) (pods []podlog.Pod) {
 	now := time.Now()
 	for pod := range state.List[*corev1.Pod](view, q.Namespace) {
-		if q.Name != "" && q.Name != pod.Name || !created.contains(pod.CreationTimestamp.Time) {
+		if q.Name != "" && q.Name != pod.Name || !created.hasPod(pod.Namespace, pod.CreationTimestamp.Time) {
 			continue
 		}
 		p := podlog.Describe(pod, now)

@@ -57,9 +57,7 @@ type Commit struct {
 	Restores      []object.CompletedRestore `json:"restores,omitempty"`
 	MissedBackups []object.MissedBackup     `json:"missedBackups,omitempty"` // it has gone on without them
 
-	isRestored bool // a rollback has activated it again, so the counts and times are those of the rollback
-	// isBystander means that the rollback was of another repository. The counts are then the commit's own.
-	isBystander bool
+	isRestored  bool // a rollback has activated it again, so the counts and times are those of the rollback
 	hasFollowed bool // the cluster has several repositories
 }
 
@@ -106,7 +104,6 @@ func CommitOf(r *object.Revision, active string) Commit {
 		MissedBackups: s.MissedBackups,
 
 		isRestored:  isRestored,
-		isBystander: isRestored && r.Baseline().Only != r.Spec.Submodule,
 		hasFollowed: len(r.Spec.Pins) > 0,
 	}
 }
@@ -145,7 +142,7 @@ func CommitCounts(c Commit) string {
 		return "rolled back"
 	}
 	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
-	if c.isRestored && !c.isBystander {
+	if c.isRestored {
 		text = "restored"
 	}
 	if len(c.Restores) > 0 {
@@ -165,7 +162,7 @@ func CommitCounts(c Commit) string {
 
 // RolloutDuration returns how long it took from activation until convergence, or "-" if that is unknown.
 func RolloutDuration(c Commit) string {
-	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil || c.isBystander {
+	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil {
 		return "-"
 	}
 	if took := c.Ended.Sub(c.Activated.Time); took >= time.Second {

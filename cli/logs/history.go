@@ -95,7 +95,9 @@ func deployMark(p podlog.Pod, revisions []*object.Revision) string {
 	var active *object.Revision
 	var since time.Time
 	for _, rev := range revisions {
-		if at := firstActivation(rev); !at.IsZero() && !at.After(p.Created) && !at.Before(since) {
+		at := firstActivation(rev)
+		isLatest := !at.IsZero() && !at.After(p.Created) && !at.Before(since)
+		if isLatest && rev.Baseline().Covers(p.Namespace) {
 			active, since = rev, at
 		}
 	}
@@ -114,7 +116,7 @@ func firstActivation(rev *object.Revision) time.Time {
 	switch s := &rev.Status; {
 	case s.ActivatedAt == nil:
 		return time.Time{}
-	case s.Fallback == rev.Name && s.FetchedAt != nil:
+	case rev.IsRestored() && s.FetchedAt != nil:
 		return s.FetchedAt.Time
 	}
 	return rev.Status.ActivatedAt.Time

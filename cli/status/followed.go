@@ -54,6 +54,9 @@ func (f *Followed) describeHead(head *object.Revision) {
 		outcome = "failed and was rolled back"
 	case head.Status.Phase == object.RevisionFailed:
 		outcome = "has failed"
+	case head.Status.Phase == object.RevisionActive:
+		f.Why, f.advice = "commit "+display.ShortCommit(f.Head)+" is rolling out", cause
+		return
 	default:
 		return
 	}

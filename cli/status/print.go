@@ -93,20 +93,20 @@ func (p *printer) printHeadline(s Status) {
 // why returns ": " and the reason why the cluster has not converged, without what other lines say.
 func (p *printer) why(s Status) string {
 	switch {
-	case s.NoQuorum != "" || s.Repository.Error != "" || s.Revision != nil && s.Revision.Phase == object.RevisionFailed:
+	case s.NoQuorum != "" || s.Repository.Error != "" || s.judged().Phase == object.RevisionFailed:
 	case s.Repository.Waiting != nil, s.Repository.awaited != nil:
 	case slices.ContainsFunc(p.findings, isAboutCommit):
 		return ""
 	case s.isRollingOut() && len(s.NotReady) > 0:
 		waiting := countNotReady(s.NotReady)
-		return ": " + display.ShortCommit(s.Revision.Commit) + " is rolling out, " + waiting
+		return ": " + display.ShortCommit(s.judged().Commit) + " is rolling out, " + waiting
 	}
 	return ": " + s.Why
 }
 
 // isRollingOut reports whether the head of the branch is active, and only its workloads keep it from converging.
 func (s Status) isRollingOut() bool {
-	return s.Revision != nil && s.Revision.Phase == object.RevisionActive && s.runsHead() && len(s.Paused) == 0
+	return s.Revision != nil && s.judged().Phase == object.RevisionActive && s.runsHead() && len(s.Paused) == 0
 }
 
 // runsHead reports whether the active revision has the head of the cluster's branch.
@@ -116,7 +116,7 @@ func (s Status) runsHead() bool {
 
 // needsAttention reports whether the cluster has a problem that requires user action.
 func needsAttention(s Status) bool {
-	failed := s.Revision != nil && s.Revision.Phase == object.RevisionFailed
+	failed := s.judged().Phase == object.RevisionFailed
 	failed = failed || slices.ContainsFunc(s.Repository.Followed, func(f Followed) bool { return f.isStuck })
 	return failed || s.NoQuorum != "" || s.Repository.Error != "" ||
 		s.Rejected != nil || s.Held != nil || s.RolledBack != nil || len(s.Secrets) > 0

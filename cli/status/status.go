@@ -192,7 +192,7 @@ func (in *statusInput) status(now time.Time) Status {
 	s.addCommits(in.revisions, &cl)
 	s.Why = cmp.Or(notConvergedReason(s), followedReason(s.Repository.Followed),
 		missingVolumeReason(s.Volumes), secretIssueReason(s.Secrets))
-	if s.Revision != nil && s.Revision.Phase == object.RevisionActive && object.IsRecovering(&in.cluster) {
+	if s.judged().Phase == object.RevisionActive && object.IsRecovering(&in.cluster) {
 		s.Why = "the cluster is being rebuilt" // s.Paused has the details
 	}
 	s.Converged = s.Why == ""
@@ -221,6 +221,8 @@ func (s *Status) addCommits(revisions []*object.Revision, cluster *object.Cluste
 		}
 		switch {
 		case r.Spec.Commit != s.Repository.Head, r.Spec.Submodule != "":
+		case r.Status.Phase == object.RevisionActive, r.Status.Phase == object.RevisionFailed && !r.Status.RolledBack:
+			s.unfinished = &commit
 		case r.Status.Phase == object.RevisionRejected:
 			s.Rejected = &commit
 		case r.Status.Phase == object.RevisionHeld:
@@ -260,17 +262,22 @@ func notConvergedReason(s Status) string {
 		return "no commit is active yet"
 	case s.Repository.Head != "" && !s.runsHead():
 		return "head commit " + display.ShortCommit(s.Repository.Head) + " is being applied"
-	case s.Revision.Phase == object.RevisionConverged && len(s.NotReady) == 0:
+	}
+	switch c := s.judged(); {
+	case c.Phase == object.RevisionConverged && len(s.NotReady) == 0:
 		return ""
-	case s.Revision.Phase == object.RevisionConverged:
+	case c.Phase == object.RevisionConverged:
 		return countNotReady(s.NotReady)
-	case s.Revision.Message != "":
-		return output.OneLine(s.Revision.Message + noRollbackReason(s.Revision))
-	case s.Revision.Phase == object.RevisionFailed:
+	case c.Message != "":
+		return output.OneLine(c.Message + noRollbackReason(c))
+	case c.Phase == object.RevisionFailed:
 		return "the active commit failed"
 	}
 	return "workloads are starting"
 }
+
+// judged returns the head of the cluster's repository while that runs and has not converged, or else s.Revision.
+func (s Status) judged() *history.Commit { return cmp.Or(s.unfinished, s.Revision, &history.Commit{}) }
 
 func unlockedNames(inputs []object.RemoteInput) (names []string) {
 	for _, in := range inputs {
@@ -296,7 +303,7 @@ func rollbackReason(s Status) string {
 	if s.RolledBack.RepeatsFailure() {
 		text = "head commit " + display.ShortCommit(s.RolledBack.Commit) + " keeps a change that was rolled back"
 	}
-	if s.Revision != nil && s.Revision.Phase == object.RevisionFailed {
+	if s.Revision != nil && s.Revision.Submodule == "" && s.Revision.Phase == object.RevisionFailed {
 		text += ", but the previous commit " + display.ShortCommit(s.Revision.Commit) + " also failed"
 	}
 	return text

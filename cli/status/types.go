@@ -17,7 +17,7 @@ type Status struct {
 	Cluster    string          `json:"cluster"`
 	Server     string          `json:"server"`
 	Repository Repository      `json:"repository"`
-	Revision   *history.Commit `json:"revision,omitempty"`  // the active revision
+	Revision   *history.Commit `json:"revision,omitempty"`  // the one that was activated last
 	Rejected   *history.Commit `json:"rejected,omitempty"`  // the branch's head, if it was rejected
 	Held       *history.Commit `json:"held,omitempty"`      // the branch's head, if it is waiting for confirmation
 	RolledBack *history.Commit `json:"takenBack,omitempty"` // the branch's head, if it failed and was rolled back
@@ -61,6 +61,8 @@ type Status struct {
 	Hidden []string `json:"hidden,omitempty"`
 
 	find composeview.Finder // for the names of Compose's services and volumes
+
+	unfinished *history.Commit // see judged
 
 	scope trailer.Scope // of the printed trailers
 

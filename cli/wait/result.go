@@ -46,10 +46,11 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 			text += ", " + t + " after it became active"
 		}
 		// The Cluster has a watch of its own, so it may still name an earlier revision.
-		if !commit.Active && w.successor(r) != "" {
+		isRunning := commit.Active || w.successor(r) == ""
+		if !isRunning {
 			text += "; another commit is active now"
 		}
-		if outage, isDown := affectedOutage(r, report); isDown && commit.Active {
+		if outage, isDown := affectedOutage(r, report); isDown && isRunning {
 			ago, how := output.AgeText(r.Status.EndedAt, now), "is down now"
 			if hasRecovered(outage) {
 				how = "has recovered only recently"
@@ -106,7 +107,7 @@ func (w *waiter) rollbackResult(r *object.Revision) string {
 	running := timeline.FallbackCommit(r, maps.Values(w.revisions))
 	text := ". It was rolled back: " + display.ShortCommit(running) + " is active again"
 	switch fallback := w.revisions[r.Status.Fallback]; {
-	case fallback == nil, fallback.Baseline().Only != r.Spec.Submodule: // its verdict is on another repository
+	case fallback == nil:
 	case w.awaitsRollback:
 		text += ", but has not converged yet"
 	case fallback.Status.Phase == object.RevisionFailed:

@@ -80,10 +80,10 @@ func requestDeletion(tx *state.Txn, volume *corev1.PersistentVolume, commit stri
 // CancelDeletions cancels the deletions that DeleteData has requested since a given time, because their commits are
 // being rolled back. It skips volumes whose deletion has begun. Times are whole seconds; a request from the same second
 // is cancelled too, since it is safer to keep too much.
-func CancelDeletions(tx *state.Txn, since time.Time) {
+func CancelDeletions(tx *state.Txn, scope object.Scope, since time.Time) {
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
 		deadline, _ := KeptUntil(volume)
-		if IsDeletionPending(volume) && !deadline.Before(since) {
+		if IsDeletionPending(volume) && !deadline.Before(since) && scope.Covers(volume.Spec.ClaimRef.Namespace) {
 			Keep(tx, volume.Name)
 		}
 	}

@@ -342,7 +342,7 @@ func TestP13RolledBackDeletionDiscardsNothing(t *testing.T) {
 	w := newWorld(t)
 	w.backUp()
 	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.DeleteData(tx, data, "c0ffee", w.now) })
-	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.CancelDeletions(tx, w.now) })
+	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.CancelDeletions(tx, object.Scope{}, w.now) })
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "false")
 }
 

@@ -29,8 +29,8 @@ func (p *pass) newestRelease() (newest int64) {
 // recordRelease makes the declared images a release, once their revision has converged. A commit that changes no image
 // is no release.
 func (p *pass) recordRelease() {
-	active, ok := state.Get[*object.Revision](p.tx, state.Key{Name: tables.LastGoodRevision(p.tx)})
-	if !ok || active.Status.Phase != object.RevisionConverged || len(p.declared) == 0 || p.isSimulated {
+	hasConverged := tables.RevisionIn(p.tx, p.namespace).Status.Phase == object.RevisionConverged
+	if !hasConverged || len(p.declared) == 0 || p.isSimulated {
 		return
 	}
 	release, released := p.newestRelease(), map[string]bool{}

@@ -99,7 +99,7 @@ func (p *project) works(o podcontrol.Overlap) bool {
 	oldPorts := podcontrol.OldPorts(p, o.Deployment)
 	return hasFirstBatch(o, func(pod *corev1.Pod) bool {
 		mayCrashAgain := hasExited(pod) && listening.JustOpened(pod)
-		hasFailedCommit := responses.IsFailing(pod) && tables.FailedRevision(p) != nil
+		hasFailedCommit := responses.IsFailing(pod) && tables.FailedRevision(p, pod.Namespace) != nil
 		isUntried := len(oldPorts) == 0 && uptime.JustStarted(pod)
 		if !podcontrol.Healthy(pod) || mayCrashAgain || hasFailedCommit || isUntried {
 			return false

@@ -75,7 +75,7 @@ func syncJobResult(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, er
 	if !ok || cluster == nil || cluster.Status.Revision == "" { // before the first revision, nothing is declared
 		return 0, nil
 	}
-	if !tables.IsCurrentResult(tx, result) && !neededForRollback(tx, cluster, result) {
+	if !tables.IsCurrentResult(tx, result) && !neededForRollback(tx, result) {
 		tx.Require(cluster) // A new revision may declare this run.
 		tx.Delete(result)
 		return 0, nil
@@ -100,12 +100,11 @@ func jobOf(result *object.JobResult) state.Key {
 // neededForRollback reports whether a result must be kept so that a rollback does not run a Job again. That applies to
 // the runs of the fallback revision. It also applies to the successful runs of a commit that has just been rolled back,
 // because the next commit will probably declare the same runs.
-func neededForRollback(r state.Reader, cluster *object.Cluster, result *object.JobResult) bool {
+func neededForRollback(r state.Reader, result *object.JobResult) bool {
 	name := object.SourceName(object.KindFor[*batchv1.Job](), result.Spec.Job)
 	lastGood, ok := state.Get[*object.LastGood](r, state.Key{Namespace: result.Namespace, Name: name})
 	if ok && lastGood.Annotations[object.RunAnnotation] == result.Spec.Run {
 		return true
 	}
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	return ok && active.Status.Fallback == active.Name && result.Succeeded()
+	return result.Succeeded() && tables.RevisionIn(r, result.Namespace).IsRestored()
 }

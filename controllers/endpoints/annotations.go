@@ -130,7 +130,7 @@ func getsNoSuccessor(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) bo
 	if i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }); i >= 0 {
 		return !isRecreated(r, pods[i]) && len(selectedTemplates(r, svc)) == 0
 	}
-	failed := tables.FailedRevision(r)
+	failed := tables.FailedRevision(r, svc.Namespace)
 	isNewer := func(pod *corev1.Pod) bool { return pod.CreationTimestamp.After(failed.Status.EndedAt.Time) }
 	return failed != nil && !slices.ContainsFunc(pods, isNewer)
 }

@@ -83,7 +83,7 @@ func awaitSuccessor(
 	if next.Until.IsZero() {
 		next.Until = now.UTC().Add(traffic.MaxReplacement)
 	}
-	failed := tables.FailedRevision(r)
+	failed := tables.FailedRevision(r, s.svc.Namespace)
 	hasFailed := len(s.staying) == 0 && failed != nil && failed.Status.EndedAt.After(next.Began)
 	if hasFailed || !now.Before(next.Until) {
 		return traffic.Replacement{}, 0

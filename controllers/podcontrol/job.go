@@ -79,12 +79,7 @@ func hasRenamedJob(r state.Reader, pod *corev1.Pod) bool {
 // IsRolledBackRun reports whether a Pod without a Job belongs to a commit that has been rolled back. The next commit
 // will probably declare the same Job, which then adopts the Pod.
 func IsRolledBackRun(r state.Reader, pod *corev1.Pod) bool {
-	cluster := tables.Cluster(r)
-	if !tables.IsOfDeclaredJob(pod) || cluster == nil {
-		return false
-	}
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	return ok && active.Status.Fallback == active.Name
+	return tables.IsOfDeclaredJob(pod) && tables.RevisionIn(r, pod.Namespace).IsRestored()
 }
 
 // HasBegun reports whether a Job's Pod has started its work, which may be in an init container.

@@ -27,7 +27,7 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if tables.HasUnreadableOrder(r, s.waiter) && tables.IsDeclared(r, workload) {
 		return &wait{id: s.waiter, until: untilRecorded}
 	}
-	if why := awaitBuilds(r, workload); why != nil && !isRollingBack(r) && !hasStarted(r, workload) {
+	if why := awaitBuilds(r, workload); why != nil && !isRollingBack(r, workload) && !hasStarted(r, workload) {
 		return why
 	}
 	if why := awaitRestore(r, workload); why != nil && !hasStarted(r, workload) {
@@ -52,7 +52,7 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if why == nil {
 		why = s.awaitSwitch(workload)
 	}
-	if why == nil || isRollingBack(r) || hasStarted(r, workload) {
+	if why == nil || isRollingBack(r, workload) || hasStarted(r, workload) {
 		return nil
 	}
 	return why
@@ -179,14 +179,10 @@ var workloadKinds = func() map[string]object.Kind {
 	return kinds
 }()
 
-// isRollingBack reports whether the cluster is returning to its last good revision.
-func isRollingBack(r state.Reader) bool {
-	cluster := tables.Cluster(r)
-	if cluster == nil {
-		return false
-	}
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	return ok && active.Status.Fallback == active.Name && active.Status.Phase != object.RevisionConverged
+// isRollingBack reports whether a workload's namespace is returning to its last good revision.
+func isRollingBack(r state.Reader, workload object.Object) bool {
+	active := tables.RevisionIn(r, workload.GetNamespace())
+	return active.IsRestored() && active.Status.Phase != object.RevisionConverged
 }
 
 // newestTemplateMatcher returns a function that reports whether a Pod has the workload's newest template.

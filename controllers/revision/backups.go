@@ -12,7 +12,7 @@ import (
 )
 
 // pendingBackups returns the backups without which a new image does not start. One that keeps failing misses the
-// deadline, because other repositories wait for a verdict. The image still starts once a backup has succeeded.
+// deadline, so that somebody is told. The image still starts once a backup has succeeded.
 func (c *collector) pendingBackups() (facts []verdict.Fact) {
 	for backup := range state.List[*object.Backup](c, "") {
 		awaited := backup.Status.AwaitedUpdateBackup()

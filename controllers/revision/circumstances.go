@@ -20,7 +20,7 @@ var pressureConditions = []corev1.NodeConditionType{
 // Circumstances implements verdict.Facts.
 func (c *collector) Circumstances(f verdict.Fact) verdict.Circumstances {
 	found := verdict.Circumstances{
-		IsUnchanged:  !changedIn(c, f.Object.GetNamespace()),
+		IsUnchanged:  !changedIn(c, c.Scope, f.Object.GetNamespace()),
 		Irreversible: whyIrreversible(c, f.Object),
 	}
 	if task, ok := f.Object.(*object.VolumeTask); ok {
@@ -59,8 +59,8 @@ func whyIrreversible(r state.Reader, failed object.Object) string {
 }
 
 // changedIn reports whether anything that affects a namespace has changed since the last good revision.
-func changedIn(r state.Reader, namespace string) bool {
-	for lastGood := range state.List[*object.LastGood](r, "") {
+func changedIn(r state.Reader, scope object.Scope, namespace string) bool {
+	for lastGood := range tables.LastGoods(r, scope) {
 		if lastGood.Namespace == "" || lastGood.Namespace == namespace {
 			return true
 		}

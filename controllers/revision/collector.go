@@ -36,7 +36,7 @@ type collector struct {
 func newCollector(r state.Reader, rev *object.Revision, baseline object.Baseline, now time.Time) *collector {
 	c := &collector{Reader: r, rev: rev, now: now, health: health.Compare(r, rev, baseline, now)}
 	c.budgets = &budgetProgress{Reader: r, namespaces: map[string]map[state.Key]time.Time{}}
-	c.Baseline = verdict.Baseline{Baseline: baseline}
+	c.Baseline, c.previews = verdict.Baseline{Baseline: baseline}, tables.PreviewNamespaces(r)
 	if at := rev.Status.ActivatedAt; at != nil {
 		c.ActivatedAt = at.Time
 	}
@@ -46,7 +46,7 @@ func newCollector(r state.Reader, rev *object.Revision, baseline object.Baseline
 	return c
 }
 
-// allowRollback tells the verdict whether the active revision can be rolled back.
+// allowRollback tells the verdict whether an active revision can be rolled back.
 func (c *collector) allowRollback(cluster *object.Cluster) {
 	name := c.rev.Status.Fallback
 	c.CanRollBack = !c.isSimulated && cluster.RollsBackOnFailure() && name != "" && name != c.rev.Name
@@ -55,9 +55,8 @@ func (c *collector) allowRollback(cluster *object.Cluster) {
 		fallback, ok = tables.RevisionOf(c, submodule, fallback.Spec.CommitOf(submodule))
 	}
 	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
-	c.previews = tables.PreviewNamespaces(c)
-	c.EqualsFallback = state.Len[*object.LastGood](c) == 0
-	c.RestoreNeedsCommit = c.CanRollBack && rescue.NeedsNewTarget(c)
+	c.EqualsFallback = !tables.HasLastGood(c, c.Scope)
+	c.RestoreNeedsCommit = c.CanRollBack && c.Covers("") && rescue.NeedsNewTarget(c)
 }
 
 // decide returns the verdict, and schedules the next check.

@@ -115,7 +115,7 @@ func (c *collector) works(workload object.Object) bool {
 // reversals returns what has another Pod template than in the last good revision.
 func (c *collector) reversals() (all []*reversal) {
 	moved := map[string]bool{} // They share it, because the digests of a Job are not recorded.
-	for lastGood := range state.List[*object.LastGood](c, "") {
+	for lastGood := range tables.LastGoods(c, c.Scope) {
 		if v := newReversal(c, lastGood, moved); v != nil {
 			all = append(all, v)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
@@ -69,24 +71,16 @@ func jobFailure(r state.Reader, job state.Key, result *object.JobResult) string 
 		failure = containeroutput.OldTextWithoutOutput(failure)
 	}
 	name := tables.Name(r, "Job", job)
-	if result.Spec.FinishedAt.Time.Before(activatedAt(r)) {
+	if result.Spec.FinishedAt.Time.Before(activatedAt(r, job.Namespace)) {
 		const format = "%s failed earlier and is unchanged; %s, or remove it: %s"
 		return name.Sprintf(format, name, wording.RunAgain, failure)
 	}
 	return fmt.Sprintf("%s failed: %s", name, failure)
 }
 
-// activatedAt returns when the active revision was activated, or the zero time.
-func activatedAt(r state.Reader) time.Time {
-	cluster := tables.Cluster(r)
-	if cluster == nil {
-		return time.Time{}
-	}
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	if !ok || rev.Status.ActivatedAt == nil {
-		return time.Time{}
-	}
-	return rev.Status.ActivatedAt.Time
+// activatedAt returns when the revision of a namespace was activated, or the zero time.
+func activatedAt(r state.Reader, namespace string) time.Time {
+	return ptr.Deref(tables.RevisionIn(r, namespace).Status.ActivatedAt, metav1.Time{}).Time
 }
 
 // jobProgress says how far an unfinished Job has progressed.

@@ -26,7 +26,7 @@ func (c *collector) pendingJoins() (pending []verdict.Fact) {
 	declared := map[string]map[string]map[string]dockerjoin.Join{} // by namespace
 	for pod := range state.List[*corev1.Pod](c, "") {
 		applied := dockerjoin.Applied(pod)
-		if applied == "" || !podcontrol.Active(pod) {
+		if applied == "" || !podcontrol.Active(pod) || !c.Covers(pod.Namespace) {
 			continue
 		}
 		namespace := tables.ProjectOf(c, pod)

@@ -147,7 +147,7 @@ func (c *collector) continues(name string) bool {
 	}
 	for rev := range state.List[*object.Revision](c, "") {
 		isSince := rev.Spec.Sequence >= earlier.Spec.Sequence && rev.Name != c.rev.Name
-		if isSince && rev.Status.Phase == object.RevisionConverged {
+		if isSince && rev.Spec.Submodule == earlier.Spec.Submodule && rev.Status.Phase == object.RevisionConverged {
 			return false
 		}
 	}

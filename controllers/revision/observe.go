@@ -10,10 +10,10 @@ import (
 
 // observeEarlier goes on observing the revisions that were replaced soon after they had converged. They can fail, but
 // nothing is rolled back.
-func (r *revisionSync) observeEarlier(active *object.Revision) {
+func (r *revisionSync) observeEarlier(active []*object.Revision) {
 	all := slices.Collect(state.List[*object.Revision](r.tx, ""))
 	for _, rev := range all {
-		if !rev.IsObserved() || rev.Name == active.Name {
+		if !rev.IsObserved() || slices.Contains(active, rev) {
 			continue
 		}
 		c := newCollector(r.tx, rev, withoutLaterChanges(rev, all), r.now)
@@ -52,6 +52,5 @@ func withoutLaterChanges(rev *object.Revision, all []*object.Revision) object.Ba
 func (c *collector) isOnlyObserved(subject object.Subject) bool {
 	subject.Part = ""
 	earlier, ok := state.Get[*object.Revision](c, state.Key{Name: c.Expectation(subject).Revision})
-	isRollback := c.rev.Status.Fallback == c.rev.Name
-	return ok && earlier.Status.Phase == object.RevisionConverged && !isRollback
+	return ok && earlier.Status.Phase == object.RevisionConverged && !c.rev.IsRestored()
 }

@@ -110,7 +110,7 @@ func explainLongStop(r state.Reader, workload object.Object) string {
 	if object.KindOf(workload).Workload.Rollout(workload).Desired > maxExaminedPods {
 		return ""
 	}
-	pod := podcontrol.DrainingPod(r, workload, activatedAt(r))
+	pod := podcontrol.DrainingPod(r, workload, activatedAt(r, workload.GetNamespace()))
 	if pod == nil || object.Seconds(ptr.Deref(pod.DeletionGracePeriodSeconds, 0)) <= usual {
 		return ""
 	}

@@ -22,7 +22,8 @@ func (c *collector) pendingRemovals() (pending []verdict.Fact) {
 		// Until its node has removed it, a Compose service holds names and addresses that Compose may need next.
 		holdsNames := tables.ProjectName(pod) != "" && pod.DeletionTimestamp != nil
 		isUnwanted := isRemoved(c, pod) || c.isReplaced(pod)
-		if podstatus.PodFinished(pod) && !holdsNames || !isUnwanted {
+		isGone := podstatus.PodFinished(pod) && !holdsNames
+		if isGone || !isUnwanted || !c.Covers(pod.Namespace) {
 			continue
 		}
 		// A node that is down cannot confirm the stop. A Pod that was overdue before this revision is not its concern.

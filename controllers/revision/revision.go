@@ -1,6 +1,6 @@
-// Package revision collects the facts about the active revision, and about earlier ones that are still observed. It
-// asks package verdict what they mean, and acts on the answer: it writes the revision's phase and message, holds back
-// rollouts, and starts a rollback. Start at reconcile.
+// Package revision collects the facts about the active revision of each repository, and about earlier ones that are
+// still observed. It asks package verdict what they mean, and acts on the answer: it writes the revision's phase and
+// message, holds back rollouts, and starts a rollback. Start at reconcile.
 package revision
 
 import (
@@ -37,7 +37,7 @@ var activeKey = state.Key{Name: "current"}
 // would cost more than polling: they change constantly, mostly in ways that do not matter here.
 const recheckInterval = 10 * time.Second
 
-// RollbackFunc rolls back the failed active revision by reactivating its fallback. It writes the failed revision's
+// RollbackFunc rolls back a failed active revision by reactivating its fallback. It writes the failed revision's
 // status in the same transaction, so that no reader sees the revision as failed but not yet rolled back. culprits are
 // the objects that have failed, and what they depend on.
 type RollbackFunc func(tx *state.Txn, failed *object.Revision, culprits []object.Subject, now time.Time)
@@ -102,38 +102,46 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 func reconcile(
 	tx *state.Txn, now time.Time, baselines *object.BaselineCache, rollBack RollbackFunc,
 ) (again time.Duration) {
-	cluster := tables.Cluster(tx)
-	active := &object.Revision{}
-	if cluster != nil {
-		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision}); ok {
-			active = rev
-		}
-	}
-	pruneHistory(tx, active)
-	if active.Name == "" {
+	pruneHistory(tx)
+	active := tables.ActiveRevisions(tx)
+	if len(active) == 0 {
 		return 0
 	}
-	r := &revisionSync{tx: tx, now: now, cluster: cluster, rollBack: rollBack}
-	if rollBack != nil {
+	r := &revisionSync{tx: tx, now: now, cluster: tables.Cluster(tx), isSimulated: rollBack == nil}
+	active = slices.DeleteFunc(active, r.isTakenOver)
+	if !r.isSimulated {
 		r.observeEarlier(active)
 	}
-	r.judgeActive(active, baselines)
+	for _, rev := range active {
+		r.judgeActive(rev, baselines)
+	}
 	markUnproven(tx, r.unproven)
+	if r.failed != nil { // a rollback writes the Cluster, so it comes last. It triggers the reconcile for the next one
+		rollBack(tx, r.failed, r.culprits, now)
+	}
 	return r.again
 }
 
 // revisionSync is one reconcile.
 type revisionSync struct {
-	tx       *state.Txn
-	now      time.Time
-	cluster  *object.Cluster
-	rollBack RollbackFunc // nil in a simulation
+	tx          *state.Txn
+	now         time.Time
+	cluster     *object.Cluster
+	isSimulated bool
 
 	unproven []verdict.Fact
+	failed   *object.Revision // the one to roll back, or nil
+	culprits []object.Subject
 	again    time.Duration
 }
 
-// judgeActive judges the active revision, unless its verdict is final.
+// isTakenOver reports whether a followed project's revision has converged, and the cluster's has changed the project
+// since. The project's revision is then observed like an earlier one.
+func (r *revisionSync) isTakenOver(rev *object.Revision) bool {
+	return rev.IsObserved() && tables.RevisionIn(r.tx, rev.Spec.Submodule).Name != rev.Name
+}
+
+// judgeActive judges an active revision, unless its verdict is final.
 func (r *revisionSync) judgeActive(active *object.Revision, baselines *object.BaselineCache) {
 	if len(active.Status.Untried) > 0 {
 		active = active.DeepCopy()
@@ -144,46 +152,57 @@ func (r *revisionSync) judgeActive(active *object.Revision, baselines *object.Ba
 	if !isOpen && !active.IsObserved() {
 		return
 	}
-	baseline, err := baselines.Get(active)
+	baseline, err := tables.BaselineOf(r.tx, active, baselines)
 	if err != nil && isOpen {
 		updateStatus(r.tx, r.cluster, withUnreadableBaseline(active, err, r.now))
 		return
 	}
-	if active.IsObserved() && active.Status.Fallback != active.Name && state.Len[*object.LastGood](r.tx) == 0 {
+	if active.IsObserved() && !active.IsRestored() && !tables.HasLastGood(r.tx, baseline.Scope) {
 		active = active.DeepCopy()
 		active.Status.Fallback = "" // data has been deleted since it converged
 	}
 	c := newCollector(r.tx, active, baseline, r.now)
-	c.isSimulated = r.rollBack == nil
-	c.allowRollback(r.cluster)
+	c.isSimulated = r.isSimulated
+	ownsScope := tables.RevisionIn(r.tx, active.Spec.Submodule).Name == active.Name
+	if ownsScope {
+		c.allowRollback(r.cluster)
+	}
 	v := c.decide()
 	updated := c.withVerdict(v, r.observationPeriod())
 	updated.Status.Writers = c.writers()
 	if v.RollBack {
-		culprits := c.culprits(v.Evidence)
-		if slices.ContainsFunc(v.Evidence, c.isOwnFault) {
-			if nodes := rescue.KeepTaints(r.tx, rescue.AnyTaint); len(nodes) > 0 {
-				updated.Status.Message += " (the rollback keeps the taints of " + display.FirstFew(nodes) + ")"
-			}
-		}
-		r.rollBack(r.tx, updated, culprits, r.now)
+		r.prepareRollback(c, updated, v)
 		return
 	}
-	if updated.Status.Phase == object.RevisionConverged && !updated.IsObserved() {
-		tables.DeleteLastGood(r.tx)
+	if updated.Status.Phase == object.RevisionConverged && !updated.IsObserved() && ownsScope {
+		tables.DeleteLastGood(r.tx, baseline.Scope)
 		updated.Status.Writers = nil
 	}
 	updateStatus(r.tx, r.cluster, updated)
 	if v.Withheld != nil {
 		c.requeueAfter(recheckInterval)
 	}
-	r.unproven = v.Unproven
+	r.unproven = append(r.unproven, v.Unproven...)
 	r.again = engine.Sooner(r.again, c.again)
+}
+
+// prepareRollback chooses a failed revision for the rollback of this reconcile, unless that has one already.
+func (r *revisionSync) prepareRollback(c *collector, failed *object.Revision, v verdict.Verdict) {
+	if r.failed != nil {
+		r.unproven = append(r.unproven, v.Unproven...)
+		return
+	}
+	r.failed, r.culprits = failed, c.culprits(v.Evidence)
+	if c.Covers("") && slices.ContainsFunc(v.Evidence, c.isOwnFault) {
+		if nodes := rescue.KeepTaints(r.tx, rescue.AnyTaint); len(nodes) > 0 {
+			failed.Status.Message += " (the rollback keeps the taints of " + display.FirstFew(nodes) + ")"
+		}
+	}
 }
 
 // observationPeriod is 0 in a simulation.
 func (r *revisionSync) observationPeriod() time.Duration {
-	if r.rollBack == nil {
+	if r.isSimulated {
 		return 0
 	}
 	return r.cluster.ObservationPeriod()
@@ -197,7 +216,7 @@ func withUnreadableBaseline(rev *object.Revision, err error, now time.Time) *obj
 	return updated
 }
 
-// updateStatus writes the status of the active revision. The transaction conflicts if another revision has been
+// updateStatus writes the status of an active revision. The transaction conflicts if another revision has been
 // activated since: convergence deletes the LastGood objects, and the newer revision still needs them. It also conflicts
 // if a restore has added itself to the status.
 func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revision) {
@@ -211,18 +230,20 @@ func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revisi
 	}
 }
 
-// pruneHistory deletes the oldest Revisions if there are too many, but never the active one or its fallback.
-// A busy repository does not displace the head or the running commit of a quiet one.
-func pruneHistory(tx *state.Txn, active *object.Revision) {
-	surplus := state.Len[*object.Revision](tx) - historyLimit - len(active.Spec.Pins)
+// pruneHistory deletes the oldest Revisions if there are too many, but never an active one or its fallback.
+// A busy repository does not displace the head of a quiet one.
+func pruneHistory(tx *state.Txn) {
+	surplus := state.Len[*object.Revision](tx) - historyLimit - len(tables.LatestRevision(tx).Spec.Pins)
 	if surplus <= 0 {
 		return
 	}
-	isKept := map[string]bool{active.Name: true, active.Status.Fallback: true}
+	isKept := map[string]bool{}
+	for _, active := range tables.ActiveRevisions(tx) {
+		isKept[active.Name], isKept[active.Status.Fallback] = true, true
+	}
 	status := tables.StatusOf(tx, "")
 	for _, submodule := range status.Submodules() {
 		isKept[object.RevisionName(submodule, status.Of(submodule).Head)] = true
-		isKept[object.RevisionName(submodule, active.Spec.CommitOf(submodule))] = true
 	}
 	all := slices.SortedFunc(state.List[*object.Revision](tx, ""), func(a, b *object.Revision) int {
 		return cmp.Or(

@@ -68,7 +68,9 @@ func (c *collector) recordedWriters() (all []object.RevisionPod) {
 	fallback, ok := state.Get[*object.Revision](c, state.Key{Name: c.rev.Status.Fallback})
 	for rev := range state.List[*object.Revision](c, "") {
 		isSince := ok && rev.Status.Fallback == fallback.Name && rev.Spec.Sequence > fallback.Spec.Sequence
-		if !isSince || rev.Status.RolledBack || rev.Name == c.rev.Name {
+		isUndoneToo := c.rev.Status.Rollback != nil && c.rev.Status.Rollback.Undoes == rev.Name
+		isOther := rev.Name != c.rev.Name && !rev.Status.RolledBack
+		if !isOther || !isSince && !isUndoneToo {
 			continue
 		}
 		all = append(all, rev.Status.Writers...)

@@ -132,9 +132,10 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, now time.Time
 	case neededForRollback(tx, volume):
 		recheck = recheckInterval
 	default:
-		if !isDeletedWithPod(volume) && state.Len[*object.LastGood](tx) > 0 {
-			tx.Require(tables.Cluster(tx)) // the next commit needs its own LastGood objects
-			tables.DeleteLastGood(tx)      // a commit that fails later cannot be rolled back without the data
+		scope := tables.ScopeOf(tx, tables.RevisionIn(tx, volume.Spec.ClaimRef.Namespace))
+		if !isDeletedWithPod(volume) && tables.HasLastGood(tx, scope) {
+			tx.Require(tables.Cluster(tx))   // the next commit needs its own LastGood objects
+			tables.DeleteLastGood(tx, scope) // a commit that fails later cannot be rolled back without the data
 		}
 		erase(tx, changed)
 	}
@@ -161,14 +162,11 @@ func isReplaced(r state.Reader, volume *corev1.PersistentVolume) bool {
 	return newer != nil && volumes.BoundClaim(r, newer.Name) != nil
 }
 
-// neededForRollback reports whether the claim of a volume may be declared again without a new commit.
+// neededForRollback reports whether the claim of a volume may be declared again without a new commit, or the commit
+// that deletes its data may be undone.
 func neededForRollback(r state.Reader, volume *corev1.PersistentVolume) bool {
-	cluster := tables.Cluster(r)
-	if cluster == nil || isDeletedWithPod(volume) {
-		return false
-	}
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	return ok && active.CanRollBack()
+	mayReturn := tables.RevisionIn(r, volume.Spec.ClaimRef.Namespace).CanRollBack()
+	return !isDeletedWithPod(volume) && (mayReturn || tables.ActiveRevision(r, "").CanRollBack())
 }
 
 func isDeletedWithPod(volume *corev1.PersistentVolume) bool {

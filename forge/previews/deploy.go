@@ -62,7 +62,7 @@ type template struct {
 
 // readTemplate sets r.template.
 func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
-	active, cluster := tables.ActiveRevision(view), &tables.Cluster(view).Spec
+	active, cluster := tables.LatestRevision(view), &tables.Cluster(view).Spec
 	t := &template{Spec: cluster.Previews.WithDefaults(), HTTPS: hasCertificate(view), revision: active.Name}
 	if r.template != nil && r.template.revision == t.revision && r.template.HTTPS == t.HTTPS {
 		return nil

@@ -1,5 +1,5 @@
-// Package previews runs a copy of one Compose project for each open pull request. DESIGN.md says what keeps these from
-// harming production. Start at Run.
+// Package previews runs a copy of one Compose project for each open pull request. gitsync/DESIGN.md says what keeps
+// these from harming production. Start at Run.
 package previews
 
 import (

@@ -50,7 +50,7 @@ func (r *runner) poll(ctx context.Context) error {
 	if !r.IsAllowed || declared == nil {
 		return r.track(ctx, want)
 	}
-	if tables.ActiveRevision(view).Spec.Pin(declared.Project).Commit != "" {
+	if tables.LatestRevision(view).Spec.Pin(declared.Project).Commit != "" {
 		want.submodule = declared.Project
 	}
 	host, err := r.Forge(want.submodule)

@@ -253,7 +253,7 @@ func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInp
 		submodule: r.Git.Submodule(),
 		commit:    base,
 		revision:  r.cluster(view).Status.Revision,
-		isRunning: tables.ActiveRevision(view).Spec.CommitOf(r.Git.Submodule()) == base.String(),
+		isRunning: tables.LatestRevision(view).Spec.CommitOf(r.Git.Submodule()) == base.String(),
 		isNew:     !isProcessed(view),
 	}, err
 }

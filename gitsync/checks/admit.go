@@ -98,11 +98,6 @@ func problemAt(settings *plan.Desired, code object.ProblemCode, message string) 
 	return []object.Problem{p}
 }
 
-// IsUrgent reports whether a commit may be a rescue: it has a trailer, or abandons a node.
-func IsUrgent(message string, p *plan.Plan) bool {
-	return hasTrailers(message) || slices.ContainsFunc(p.Changes, abandonsNode)
-}
-
 func hasTrailers(message string) bool {
 	isTrailer := func(m trailer.Mention) bool { return m.IsTrailer }
 	return slices.ContainsFunc(plan.Mentions(message), isTrailer) || len(upgrade.Accepted(message)) > 0

@@ -39,7 +39,7 @@ func Settle(tx *state.Txn, submodule, hash string) {
 	if len(Queue(tx, submodule)) == 0 {
 		return
 	}
-	isActive := tables.ActiveRevision(tx).Spec.CommitOf(submodule) == hash
+	isActive := tables.LatestRevision(tx).Spec.CommitOf(submodule) == hash
 	isOwn := func(q object.QueuedCommit) bool { return q.Commit == hash }
 	editQueue(tx, submodule, func(queue []object.QueuedCommit) []object.QueuedCommit {
 		switch i := slices.IndexFunc(queue, isOwn); {

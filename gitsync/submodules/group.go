@@ -15,7 +15,7 @@ type Task func(ctx context.Context, pin object.Pin, wake chan struct{})
 
 // Group runs a Task for each followed submodule, so that one slow host delays no other. The zero value is ready to use.
 type Group struct {
-	// OnChange is called when another revision has become active, or the active one has a verdict. It may be nil.
+	// OnChange is called when another revision has become active. It may be nil.
 	OnChange func(state.Reader)
 
 	mu      sync.Mutex
@@ -43,15 +43,14 @@ func (g *Group) Run(ctx context.Context, store *state.Store, task Task) error {
 		if cluster := tables.Cluster(r); cluster == nil || len(cluster.Status.Followed) == 0 {
 			return len(seen.Spec.Pins) > 0
 		}
-		active := tables.ActiveRevision(r)
-		return active.Spec.Sequence != seen.Spec.Sequence || active.Status.Phase != seen.Status.Phase
+		return tables.LatestRevision(r).Spec.Sequence != seen.Spec.Sequence
 	}
 	for {
 		if err := store.Await(ctx, hasChanged); err != nil {
 			return err
 		}
 		view := store.View()
-		seen = tables.ActiveRevision(view)
+		seen = tables.LatestRevision(view)
 		g.sync(seen.Spec.Pins, start)
 		if g.OnChange != nil {
 			g.OnChange(view)

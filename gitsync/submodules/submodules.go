@@ -1,5 +1,5 @@
-// Package submodules has the rules for the submodules in spec.follow: which of their commits a revision has, whose turn
-// it is, and what each repository answers for. It does not use the network. Start at Read; DESIGN.md has the reasons.
+// Package submodules has the rules for the submodules in spec.follow: which of their commits a revision has, and
+// which task follows each. It does not use the network. Start at Read; ../DESIGN.md has the reasons.
 package submodules
 
 import (
@@ -58,6 +58,9 @@ func Read(ctx context.Context, tree filetree.Tree) (d Declared, err error) {
 
 const gitmodules = ".gitmodules"
 
+// Title names a repository in a sentence.
+func Title(submodule string) string { return cmp.Or(submodule, "the cluster's repository") }
+
 // Problem returns a problem with a submodule as a whole.
 func Problem(pin object.Pin, code object.ProblemCode, text string) object.Problem {
 	return object.Problem{Path: gitmodules, Code: code, Message: display.OneLine("submodule " + pin.Path + ": " + text)}
@@ -66,7 +69,7 @@ func Problem(pin object.Pin, code object.ProblemCode, text string) object.Proble
 // Continue gives a declared pin the commit that runs. If its branch is not followed yet, it stays without a Commit, and
 // needs the branch's head. The gitlink is never enough: it would start old code on new data (P18).
 func Continue(r state.Reader, declared object.Pin) object.Pin {
-	running := tables.ActiveRevision(r).Spec.Pin(declared.Name())
+	running := tables.LatestRevision(r).Spec.Pin(declared.Name())
 	if running.Repo == declared.Repo && running.Branch == cmp.Or(declared.Branch, running.Branch) {
 		declared.Branch, declared.Commit = running.Branch, running.Commit
 	}
@@ -77,7 +80,7 @@ func Continue(r state.Reader, declared object.Pin) object.Pin {
 // then move together, which a change needs that neither can make alone (P16).
 func TakesRefusedHead(r state.Reader, pin object.Pin) bool {
 	head, _ := tables.RevisionOf(r, pin.Name(), tables.StatusOf(r, pin.Name()).Head)
-	return MovesToRefused(tables.ActiveRevision(r).Spec.Pin(pin.Name()), pin, head)
+	return MovesToRefused(tables.LatestRevision(r).Spec.Pin(pin.Name()), pin, head)
 }
 
 // MovesToRefused is TakesRefusedHead for a client. head is the revision of the submodule's head, or nil.
@@ -97,6 +100,25 @@ func Move(pins []object.Pin, submodule, commit string) []object.Pin {
 	for i := range pins {
 		if pins[i].Name() == submodule {
 			pins[i].Commit = commit
+		}
+	}
+	return pins
+}
+
+// Restore returns the running pins, except that the projects in a scope have their earlier pins, or none.
+func Restore(running, earlier []object.Pin, scope object.Scope) (pins []object.Pin) {
+	before, now := object.RevisionSpec{Pins: earlier}, object.RevisionSpec{Pins: running}
+	for _, pin := range running {
+		if scope.Covers(pin.Name()) {
+			pin = before.Pin(pin.Name())
+		}
+		if pin.Path != "" {
+			pins = append(pins, pin)
+		}
+	}
+	for _, pin := range earlier {
+		if scope.Covers(pin.Name()) && now.Pin(pin.Name()).Path == "" {
+			pins = append(pins, pin)
 		}
 	}
 	return pins

@@ -26,15 +26,30 @@ type Baseline struct {
 	// Confined means that the commits have changed nothing outside of Namespaces, and that Expected is complete.
 	Confined   bool     `json:"confined,omitempty"`
 	Namespaces []string `json:"namespaces,omitempty"`
-	// Only is the namespace of the followed submodule that has moved. Nothing else counts for the verdict.
+	Scope
+}
+
+// Scope says which namespaces count for a revision's verdict, and are restored by its rollback. The zero value has all.
+// +k8s:deepcopy-gen=false
+type Scope struct {
+	// Only is the one namespace of a followed project's revision.
 	Only string `json:"only,omitempty"`
-	// Except lists the namespaces of followed submodules that a commit of the cluster's repository leaves alone.
+	// Except lists the followed projects that a revision of the cluster's repository leaves to their own revisions.
 	Except []string `json:"except,omitempty"`
 }
 
-// Covers reports whether a namespace counts for the verdict. Otherwise another repository is responsible for it.
-func (b *Baseline) Covers(namespace string) bool {
-	return (b.Only == "" || namespace == b.Only) && !slices.Contains(b.Except, namespace)
+// Covers reports whether a namespace is in the scope. "" stands for the objects that have no namespace.
+func (s Scope) Covers(namespace string) bool {
+	return (s.Only == "" || namespace == s.Only) && !slices.Contains(s.Except, namespace)
+}
+
+// Within returns a copy of the baseline that expects nothing in the namespaces outside a scope.
+func (b Baseline) Within(scope Scope) Baseline {
+	isOutside := func(e Expectation) bool { return e.Namespace != "" && !scope.Covers(e.Namespace) }
+	if b.Scope = scope; slices.ContainsFunc(b.Expected, isOutside) {
+		b.Expected = slices.DeleteFunc(slices.Clone(b.Expected), isOutside)
+	}
+	return b
 }
 
 // Expectation returns the zero value for a subject that the commits do not affect.
@@ -99,10 +114,13 @@ func BaselineID(o Object) string { return KindOf(o).Kind + " " + o.GetNamespace(
 // Baseline returns what SetBaseline has recorded. An unreadable one is empty, so the next revision inherits no excuse.
 func (r *Revision) Baseline() Baseline { return BaselineRecord.OrZero(r) }
 
-// BaselineCache remembers the baseline that it has decoded last. The zero value is ready to use. It is not safe for
-// concurrent use.
+// BaselineCache remembers the baseline that it has decoded last for each repository. The zero value is ready to use.
+// It is not safe for concurrent use.
 // +k8s:deepcopy-gen=false
-type BaselineCache struct {
+type BaselineCache struct{ bySubmodule map[string]decodedBaseline }
+
+// +k8s:deepcopy-gen=false
+type decodedBaseline struct {
 	encoded  string
 	baseline Baseline
 	err      error
@@ -113,11 +131,16 @@ func (c *BaselineCache) Get(r *Revision) (Baseline, error) {
 	if c == nil {
 		return BaselineRecord.Get(r)
 	}
-	if encoded := r.Annotations[BaselineRecord.Key]; encoded != c.encoded {
-		c.encoded = encoded
-		c.baseline, c.err = BaselineRecord.Decode(encoded)
+	last := c.bySubmodule[r.Spec.Submodule]
+	if encoded := r.Annotations[BaselineRecord.Key]; encoded != last.encoded {
+		if c.bySubmodule == nil || len(c.bySubmodule) > MaxFollowed+1 {
+			c.bySubmodule = map[string]decodedBaseline{}
+		}
+		last.encoded = encoded
+		last.baseline, last.err = BaselineRecord.Decode(encoded)
+		c.bySubmodule[r.Spec.Submodule] = last
 	}
-	return c.baseline, c.err
+	return last.baseline, last.err
 }
 
 // SetBaseline records the baseline. r must be a deep copy.

@@ -2,9 +2,10 @@ package object
 
 import (
 	"fmt"
+	"strings"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"strings"
 )
 
 // The phases of a Revision. A new commit is Rejected, Held or Active. An Active revision later becomes Converged,
@@ -107,6 +108,21 @@ type RevisionStatus struct {
 	Restores []CompletedRestore `json:"restores,omitempty"`
 	// MissedBackups name the volumes that it may have changed without a backup. They need ProtectionLevel.
 	MissedBackups []MissedBackup `json:"missedBackups,omitempty"`
+	// Rollback is set if the cluster follows submodules, or did so before this revision. It needs OwnVerdictsLevel.
+	Rollback *RollbackEffects `json:"rollback,omitempty"`
+}
+
+// OwnVerdictsLevel added the record by which each repository is rolled back without the others.
+const OwnVerdictsLevel = 10
+
+// RollbackEffects says what the rollback of a revision does to followed projects.
+type RollbackEffects struct {
+	// Pins are the commits to which the projects in the revision's Scope return. A project without one is removed.
+	Pins []Pin `json:"pins,omitempty"`
+	// Undoes names a revision of the cluster's repository whose changes to this revision's project are undone too.
+	Undoes string `json:"undoes,omitempty"`
+	// Spares lists the projects that the revision has changed while their own commits were rolling out.
+	Spares []string `json:"spares,omitempty"`
 }
 
 // RestoresLevel is the minimum storage format level at which a Revision records its restores.
@@ -192,7 +208,10 @@ func (r *Revision) IsObserved() bool {
 // RepeatsFailure reports whether the commit was never activated, because it has changes that were rolled back before.
 func (r *Revision) RepeatsFailure() bool { return r.Status.RolledBack && r.Status.ActivatedAt == nil }
 
-// CanRollBack reports whether the cluster would roll back if this revision failed. r must be the active revision.
+// IsRestored reports whether a rollback has activated the revision again.
+func (r *Revision) IsRestored() bool { return r.Name != "" && r.Status.Fallback == r.Name }
+
+// CanRollBack reports whether the cluster would roll back if this revision failed. r must be an active revision.
 func (r *Revision) CanRollBack() bool {
 	return r.Status.Phase != RevisionConverged && r.Status.Fallback != "" && r.Status.Fallback != r.Name
 }
@@ -200,7 +219,7 @@ func (r *Revision) CanRollBack() bool {
 // RevertCommand returns the command that stages what a rollback would deploy. Unlike git revert, it works for any
 // range of commits, also with merges and empty ones.
 func (r *Revision) RevertCommand() string {
-	if len(r.Spec.Pins) > 0 { // the fallback may be a commit of another repository
+	if len(r.Spec.Pins) > 0 { // the name of the fallback may not be a commit of this repository
 		return "mainstay revert"
 	}
 	return "mainstay revert --to " + r.Status.Fallback

@@ -91,7 +91,8 @@ func (r *Revision) SetLastNotification(listener, message string) {
 func Successor(r *Revision, revisions iter.Seq[*Revision]) *Revision {
 	var later []*Revision
 	for other := range revisions {
-		if other.Spec.Sequence > r.Spec.Sequence && !other.IsRejectedOrHeld() {
+		isOfSameRepository := other.Spec.Submodule == r.Spec.Submodule
+		if isOfSameRepository && other.Spec.Sequence > r.Spec.Sequence && !other.IsRejectedOrHeld() {
 			later = append(later, other)
 		}
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	ActiveBuilds []*object.ImageBuild
 	// EnabledService is a Compose service that is loaded although its profile is off, as NAMESPACE/SERVICE.
 	EnabledService string
+	// Omitted names the followed projects that get a note instead of objects and problems.
+	Omitted []string
 	// Preview is set if the tree comes from package preview.
 	Preview *source.Preview
 }

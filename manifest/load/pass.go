@@ -107,6 +107,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryp
 	}
 	p.scope.Branch, p.scope.LocalBranch = options.Branch, l.LocalBranch
 	p.scope.EnabledService, p.scope.Preview = options.EnabledService, options.Preview
+	p.scope.Omitted = options.Omitted
 	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err

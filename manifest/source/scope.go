@@ -24,6 +24,8 @@ type Scope struct {
 	ComposeEntries map[int]yamltree.Position
 	EnabledService string   // see load.Options
 	Preview        *Preview // likewise
+	// Omitted names the followed projects that stay as they run.
+	Omitted []string
 
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string

@@ -19,7 +19,7 @@ import (
 func blockedByJob(r state.Reader, changes []plan.ObjectChange) string {
 	isOthers := func(namespace string) bool {
 		isChanged := func(c plan.ObjectChange) bool { return c.Namespace == namespace }
-		return tables.ActiveRevision(r).Spec.Pin(namespace).Commit != "" && !slices.ContainsFunc(changes, isChanged)
+		return tables.LatestRevision(r).Spec.Pin(namespace).Commit != "" && !slices.ContainsFunc(changes, isChanged)
 	}
 	for result := range state.List[*object.JobResult](r, "") {
 		if isOthers(result.Namespace) {

@@ -51,7 +51,7 @@ func TestCommandsInTheClustersCloneKnowTheApplicationsCommits(t *testing.T) {
 		wiki.wantRunning(wiki.release("echo compiled"))
 		good, broken := blog.head.String(), blog.release("exit 1")
 		blog.wantRunning(good)
-		expectNoTexts(t, "history", c.cli("history"), "restored")
+		c.expectOutput("history", "restored [blog] (the commit that ran before "+broken[:7])
 
 		c.git.enterClone()
 		c.expectOutput("revert", broken[:7]+" of blog", blog.dir, "--to")

@@ -41,6 +41,9 @@ func aloneOnFollowingCluster(t *testing.T, test func(t *testing.T, c *teamCluste
 			if cfg.Container.Name == "job" {
 				return behaviourOf(cfg)
 			}
+			if lifetime, err := time.ParseDuration(variable(cfg.Env, "CRASH")); err == nil {
+				return exitsWith(1, lifetime)
+			}
 			return c.behave(c.nodes["n1"], cfg)
 		})
 		blog, wiki := c.addApp("blog"), c.addApp("wiki")
@@ -130,7 +133,8 @@ func TestP15BrokenBuildRollsBackOnlyItsOwnRepository(t *testing.T) {
 		broken := blog.release("sleep 60; exit 1")
 		other := wiki.release("echo compiled")
 		c.release(noFault)
-		c.expectOutput("wait --timeout 5s --commit "+other, "waiting for blog", "revert it")
+		c.expectOutput("wait --timeout 50s --commit "+other, "✓ wiki")
+		c.expectOutput("status", "Not converged", broken[:7]+" is rolling out")
 		c.expectOutput("wait --commit "+broken, "It was rolled back: "+good[:7])
 		wiki.awaitPhase(object.RevisionConverged)
 		c.awaitPhase(object.RevisionConverged)
@@ -176,32 +180,6 @@ func TestP15FailureWithoutRollbackStaysWithItsRepository(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestP16RescueDoesNotWaitForAnotherRepository(t *testing.T) {
-	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
-		slow := blog.release("sleep 600")
-		c.commit("now\n\nSkip-Checks: urgent")
-		c.wantActive(c.git.head.String())
-		c.awaitPhase(object.RevisionConverged)
-		blog.wantRunning(slow)
-	})
-}
-
-func TestP16RepositoryThatKeepsPushingDelaysAnotherForOneDeadline(t *testing.T) {
-	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, wiki *followedApp) {
-		blog.release("sleep 60")
-		fix, start := wiki.release("echo compiled"), time.Now()
-		for builds.ActiveCommit(c.view(), "wiki") != fix {
-			if time.Since(start) > 4*time.Minute {
-				t.Fatalf("the fix still waits:\n%s", c.cli("status"))
-			}
-			blog.release("sleep 60")
-			time.Sleep(20 * time.Second)
-		}
-		wiki.awaitPhase(object.RevisionConverged)
-		blog.awaitPhase(object.RevisionConverged)
-	})
 }
 
 func TestP16RefusedHeadMovesWithOrAfterTheClustersCommit(t *testing.T) {

@@ -59,8 +59,8 @@ func (l *teamLife) pushSeveral() {
 	l.mayChangeLeader()
 }
 
-// turnLimit is how long a commit may wait for the commits of other repositories: one progress deadline for each.
-const turnLimit = 8 * time.Minute
+// deployLimit is how long a good commit may take, whatever other repositories do. Its build may wait for theirs.
+const deployLimit = 100 * time.Second
 
 // keepPushing pushes to one repository faster than it can be deployed. Another one must still get its commit.
 func (l *teamLife) keepPushing() {
@@ -74,8 +74,8 @@ func (l *teamLife) keepPushing() {
 	pushBusy()
 	l.pushGood(other, "fix")
 	for start := time.Now(); l.whyNotLive(other) != ""; pushBusy() {
-		if time.Since(start) > turnLimit {
-			l.t.Fatalf("after %s of pushes to %s, %s", turnLimit, busy.projects[0], l.whyNotLive(other))
+		if time.Since(start) > deployLimit {
+			l.t.Fatalf("after %s of pushes to %s, %s", deployLimit, busy.projects[0], l.whyNotLive(other))
 		}
 	}
 }
@@ -150,13 +150,16 @@ func (l *teamLife) disturb() {
 // restoreLimit is how long a restore may take. The simulated download takes no time.
 const restoreLimit = 5 * time.Minute
 
-// restore takes the database back to a second since its data was last replaced.
+// restore takes the database back to a second since the first backup of its present data.
 func (l *teamLife) restore() {
 	time.Sleep(2 * object.MaxWALAge)
-	backups := l.backups("data")
-	earliest := slices.MaxFunc([]time.Time{
-		l.db.lastReplacement(), backups.Snapshots[len(backups.Snapshots)-1].Time.Time, time.Now().Add(-time.Hour),
-	}, time.Time.Compare).Add(time.Minute)
+	earliest, backups := time.Now(), l.backups("data")
+	for _, backup := range backups.Snapshots {
+		if backup.History == backups.History && backup.Time.Time.Before(earliest) {
+			earliest = backup.Time.Time
+		}
+	}
+	earliest = slices.MaxFunc([]time.Time{earliest, time.Now().Add(-time.Hour)}, time.Time.Compare).Add(time.Minute)
 	at := earliest.Add(l.upTo(time.Since(earliest))).Truncate(time.Second)
 	l.disturb()
 	l.delayUploads(oneOf(l, 0, 10*time.Minute))
@@ -341,7 +344,7 @@ func (l *teamLife) hangRegistry() {
 	time.Sleep(l.upTo(time.Minute))
 	other := oneOf(l, slices.DeleteFunc(l.repos(), func(other *teamRepo) bool { return other == r })...)
 	l.pushGood(other, "release")
-	l.awaitWithin(turnLimit, func() string { return l.whyNotLive(other) })
+	l.awaitWithin(deployLimit, func() string { return l.whyNotLive(other) })
 	l.note("the registry works")
 	l.outside.registry.set(0)
 	l.pushGood(r, "try again")

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -24,19 +23,6 @@ func LastGoodRevision(r state.Reader) string {
 	return name
 }
 
-// DeleteLastGood deletes the earlier declarations that were kept for a rollback.
-func DeleteLastGood(tx *state.Txn) {
-	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
-		tx.Delete(lastGood)
-	}
-}
-
-// ActiveRevision returns an empty Revision if none is active.
-func ActiveRevision(r state.Reader) *object.Revision {
-	active, _ := state.Get[*object.Revision](r, state.Key{Name: StatusOf(r, "").Revision})
-	return cmp.Or(active, &object.Revision{})
-}
-
 // StatusOf is object.ClusterStatus.Of for a store, which need not have a Cluster.
 func StatusOf(r state.Reader, submodule string) *object.ClusterStatus {
 	if cluster := Cluster(r); cluster != nil {
@@ -54,17 +40,4 @@ func RevisionOf(r state.Reader, submodule, commit string) (*object.Revision, boo
 func RunningRevision(r state.Reader, submodule string) (*object.Revision, bool) {
 	running := timeline.Running(submodule, slices.Collect(state.List[*object.Revision](r, "")), LastGoodRevision(r))
 	return running, running != nil
-}
-
-// FailedRevision returns the active revision if it has failed, or else nil.
-func FailedRevision(r state.Reader) *object.Revision {
-	cluster := Cluster(r)
-	if cluster == nil {
-		return nil
-	}
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	if !ok || rev.Status.Phase != object.RevisionFailed || rev.Status.EndedAt == nil {
-		return nil
-	}
-	return rev
 }

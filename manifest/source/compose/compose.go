@@ -57,7 +57,7 @@ func (s *Source) Applications(
 	}
 	var apps []*source.Application
 	for _, p := range projects {
-		p.application.Skipped = skip.Project(p.application, scope.Cluster)
+		p.application.Skipped = cmp.Or(skip.Project(p.application, scope.Cluster), whyOmitted(scope, p.application))
 		p.application.Build = func(context.Context) ([]source.Unit, error) { return []source.Unit{p}, nil }
 		apps = append(apps, p.application)
 	}

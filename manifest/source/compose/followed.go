@@ -102,3 +102,12 @@ func (p *Project) whyForeign(r convert.Resource, projects []*Project) string {
 	}
 	return ""
 }
+
+// whyOmitted returns the note on a followed project that stays as it runs, or nil.
+func whyOmitted(scope *source.Scope, app *source.Application) *object.Problem {
+	if !app.IsFollowed() || !slices.Contains(scope.Omitted, path.Base(app.Submodule)) {
+		return nil
+	}
+	const text = "stays as it runs, because it cannot be deployed with the cluster's present settings"
+	return new(app.Object.Problem(object.CodeSkipped, "", text))
+}
