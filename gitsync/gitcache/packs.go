@@ -162,5 +162,6 @@ func (c *Cache) deletePacks(keep int) (err error) {
 		err = errors.Join(err, c.files[i].Close(), os.Remove(base+packSuffix), os.RemoveAll(base+indexSuffix))
 	}
 	c.files, c.objects.Packs = c.files[:keep], c.objects.Packs[:keep]
+	c.objects.Cache.Clear() // otherwise it fills with the objects of old commits
 	return err
 }

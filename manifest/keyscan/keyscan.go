@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
@@ -51,19 +52,16 @@ type Result struct {
 }
 
 // Scanner reads only what has changed since its last scans. The zero value is ready to use, by one goroutine.
-type Scanner struct{ public, private cache }
+type Scanner struct{ public, private keysByID }
 
-// cache has the keys in files and directories, by their ID. The paths are relative to them.
-type cache map[string][]Key
+// keysByID has the keys in files and directories. The paths are relative to them.
+type keysByID = cache.Map[string, []Key]
 
 // Scan searches the whole repository of a tree.
 func (s *Scanner) Scan(ctx context.Context, tree filetree.Tree) (result Result, err error) {
-	if s.public == nil || len(s.public)+len(s.private) > maxEntries {
-		s.public, s.private = cache{}, cache{}
-	}
 	whole, _ := tree.Whole()
 	root := filetree.Entry{Mode: filetree.ModeDir}
-	public := search{tree: whole, cache: s.public, parse: publicKeys}
+	public := search{tree: whole, cache: &s.public, parse: publicKeys}
 	public.names = recipientFiles
 	inUse, err := public.visit(ctx, root)
 	if err != nil || len(inUse) == 0 {
@@ -72,7 +70,7 @@ func (s *Scanner) Scan(ctx context.Context, tree filetree.Tree) (result Result, 
 	for _, key := range inUse {
 		result.Recipients = append(result.Recipients, key.Recipient)
 	}
-	private := search{tree: whole, cache: s.private, parse: privateKeys}
+	private := search{tree: whole, cache: &s.private, parse: privateKeys}
 	found, err := private.visit(ctx, root)
 	isUnused := func(key Key) bool { return !slices.Contains(result.Recipients, key.Recipient) }
 	result.Exposed = slices.DeleteFunc(found, isUnused)
@@ -108,7 +106,7 @@ func (s *Scanner) Notes(ctx context.Context, tree filetree.Tree) (notes []object
 // search is one walk of a tree.
 type search struct {
 	tree    filetree.Tree
-	cache   cache
+	cache   *keysByID
 	parse   func(text []byte) []Key
 	names   []string // of the files to read; nil for all
 	visited int
@@ -119,7 +117,7 @@ var errTooLarge = fmt.Errorf("it has more than %d files", maxEntries)
 func (s *search) visit(ctx context.Context, entry filetree.Entry) (keys []Key, err error) {
 	isDir := entry.Mode == filetree.ModeDir && strings.Count(entry.Path, "/") < maxDepth
 	isWanted := entry.Mode == filetree.ModeFile && (s.names == nil || slices.Contains(s.names, path.Base(entry.Path)))
-	keys, isCached := s.cache[entry.ID]
+	keys, isCached := s.cache.Get(entry.ID)
 	s.visited++
 	switch {
 	case s.visited > maxEntries || ctx.Err() != nil:
@@ -137,7 +135,7 @@ func (s *search) visit(ctx context.Context, entry filetree.Entry) (keys []Key, e
 		err = nil
 	}
 	if err == nil && entry.ID != "" {
-		s.cache[entry.ID] = keys
+		s.cache.Put(entry.ID, keys, 1, maxEntries)
 	}
 	return keys, err
 }

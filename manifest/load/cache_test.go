@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -65,6 +67,23 @@ func TestCacheOfASmallTreeForgetsOldCommits(t *testing.T) {
 	if parsed := l.parsed.Load(); parsed != commits+1 {
 		t.Errorf("%d files were decoded, want each version once", parsed)
 	}
+}
+
+func TestCacheForgetsOnlyWhatIsUnusedForDays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c manifestCache
+		c.put("same", &decode.Manifest{})
+		for day := range 30 {
+			time.Sleep(25 * time.Hour)
+			if c.get("same") == nil {
+				t.Fatalf("what each commit uses is gone on day %d", day)
+			}
+			c.put(fmt.Sprint(day), &decode.Manifest{})
+		}
+		if kept := countKept(&c); kept > 4 {
+			t.Errorf("%d manifests are kept", kept)
+		}
+	})
 }
 
 // countKept returns the number of entries. Lookups cannot tell, because they may evict others.
