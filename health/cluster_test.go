@@ -64,6 +64,21 @@ func TestP15HostOfAServiceThatSelectsNothingIsDown(t *testing.T) {
 	})
 }
 
+// After a rebuild, the Pods of a Job have no owner for as long as the Job waits to start.
+func TestP15ServiceOfAJobRaisesNoAlarmInARebuild(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		pod := &corev1.Pod{ObjectMeta: inShop("migrate-fk9np")}
+		pod.Labels = map[string]string{"app": "migrate", object.JobHashLabel: "1"}
+		pod.Spec.NodeName, pod.Status.Phase = "n1", corev1.PodSucceeded
+		service := &corev1.Service{ObjectMeta: inShop("migrate")}
+		service.Spec.Selector = map[string]string{"app": "migrate"}
+		s.create(pod)
+		s.create(service)
+		time.Sleep(2 * endpointGrace)
+		s.expectState(Healthy)
+	})
+}
+
 func selfSigned(t *testing.T, host string, lifetime time.Duration) map[string][]byte {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
@@ -85,7 +87,7 @@ func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 		return newAdvisory(subject, reasonSelectsNothing, name.String()+" selects no workload", command)
 	}
 	// A task has no Pods most of the time.
-	workloads = slices.DeleteFunc(workloads, func(r Ref) bool { return r.Kind == kindJob || r.Kind == "CronJob" })
+	workloads = slices.DeleteFunc(workloads, func(r Ref) bool { return isTask(in, r) })
 	if len(workloads) == 0 {
 		return verdict{}
 	}
@@ -103,6 +105,14 @@ func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 		return serviceWithoutEndpoints(in, subject)
 	}
 	return v
+}
+
+// isTask reports whether a workload runs to completion. In a rebuild, a Job's Pod has no owner at first.
+func isTask(in *inputs, workload Ref) bool {
+	if pod, isBare := objectOf(in.view, workload).(*corev1.Pod); isBare {
+		return object.IsJobPod(pod)
+	}
+	return workload.Kind == kindJob || workload.Kind == "CronJob"
 }
 
 func hasCompleted(in *inputs, workload Ref) bool {
