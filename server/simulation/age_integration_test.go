@@ -59,7 +59,7 @@ spec: {secretName: site, dnsNames: [shop.test], privateKey: {algorithm: ECDSA}, 
 func TestClusterGrowsOld(t *testing.T) {
 	profiles := t.ArtifactDir()
 	inVirtualTime(t, func(t *testing.T) {
-		l := newTeamLife(t, 0)
+		l := newTeamLife(t, 0, []string{"blog"})
 		delete(l.nodes, "n2") // most of the test's time goes into idle agents
 		l.poll = time.Hour    // each push asks for a poll
 		l.useGitHost()
@@ -173,6 +173,9 @@ func (l *teamLife) measure() map[string]int {
 
 func (l *teamLife) forgetHistory() {
 	l.journal = slices.Clone(l.journal[max(0, len(l.journal)-50):])
+	for _, r := range l.repos() {
+		r.commits = slices.Clone(r.commits[max(0, len(r.commits)-200):]) // more than the cluster keeps
+	}
 	l.output.Drain()
 	l.outages.Drain()
 	l.alerts.Drain()

@@ -27,8 +27,12 @@ import (
 // settle waits until each project runs what it should and nothing is left behind. Then it checks the step's history.
 func (l *teamLife) settle() {
 	l.awaitWithin(recoveryLimit, func() string {
-		return cmp.Or(l.whyNotLive(l.shop), l.whyNotLive(l.blog), l.whyNotLive(l.wiki), l.whyPreviewsDiffer(),
-			l.whatIsLeftBehind(), l.whyUnhealthy())
+		for _, r := range l.repos() {
+			if why := l.whyNotLive(r); why != "" {
+				return why
+			}
+		}
+		return cmp.Or(l.whyPreviewsDiffer(), l.whatIsLeftBehind(), l.whyWritesAreNotCopied(), l.whyUnhealthy())
 	})
 	l.checkOnlyGreenCommitsRan()
 	l.checkUnchangedProjectsAreUntouched()
@@ -148,6 +152,16 @@ func (l *teamLife) countMigration(release int) {
 		l.t.Errorf("at %s, the migration of release %d starts again", presentTime(), release)
 	}
 	l.migrated[release] = true
+}
+
+// whyWritesAreNotCopied checks that the backups have all but the last minutes, unless health warns (P13, P15).
+func (l *teamLife) whyWritesAreNotCopied() string {
+	due := l.db.at(time.Now().Add(-2 * object.MaxWALAge)).from.Truncate(time.Second)
+	copied := (&object.Backup{Status: *l.backups("data")}).CopiedUntil()
+	if copied.Before(due) && l.db.lastReplacement().Before(due) && !l.warnsOfBackups() {
+		return fmt.Sprintf("the writes are copied until %s, but not the one of %s, with no warning", copied, due)
+	}
+	return ""
 }
 
 // checkOnlyGreenCommitsRan checks that no commit was activated unless its check had passed (P9).
@@ -281,7 +295,8 @@ func whatIsLeftOn(n *lifeNode, view state.Reader) string {
 func (l *teamLife) whyUnhealthy() string {
 	for _, f := range l.server.Load().Health.Current().Report(nil).Findings {
 		isExpected := f.Root.Kind == "Revision" || f.Reason == health.ReasonDataLost
-		if f.State.IsFailing() && !f.Advisory && !isExpected || f.Reason == "Overdue" {
+		isAlarm := f.State.IsFailing() && !f.Advisory || f.Reason == "Overdue" || f.Reason == "NoEndpoints"
+		if isAlarm && !isExpected {
 			return fmt.Sprintf("health reports %s of %s: %s", f.Reason, f.Root, f.Cause)
 		}
 	}

@@ -40,19 +40,19 @@ func TestRandomLivesOfATeam(t *testing.T) {
 }
 
 const (
-	teamSettings = `checks: [test], follow: [blog, staging, wiki], progressDeadline: 2m, observationPeriod: 30s,
+	teamSettings = `checks: [test], follow: [%s], progressDeadline: 2m, observationPeriod: 30s,
   previews: {project: shop, domain: test.example.com, max: 3},
   alerts: {receivers: [{name: team, type: json, secretRef: {name: alerts}}]},
   backups: {repository: %s, schedule: '0 * * * *'}, rollbackOnFailure`
 	// The first argument of each command is the release, and the second its fault.
 	shopProject = `x-app: &app {build: ., image: shop, command: ['%d', %s], restart: always}
 services:
-  db: {image: app:1, restart: always, volumes: [data:/data], healthcheck: {test: [CMD, check], interval: 5s}}
+  db: {image: app:1, restart: always, volumes: [data:/data], healthcheck: {test: [CMD, check], interval: 1m, start_period: 1m}}
   migrate: {<<: *app, restart: "no", depends_on: {db: {condition: service_healthy}}}
   web:
     <<: *app
     expose: [80]
-    healthcheck: {test: [CMD, check], interval: 5s}
+    healthcheck: {test: [CMD, check], interval: 1m, start_period: 1m}
     deploy: {update_config: {order: start-first}}
     depends_on: {migrate: {condition: service_completed_successfully}}
   nginx: {<<: *app, depends_on: [web], x-mainstay: {host: shop.test, port: 80}}
@@ -65,7 +65,7 @@ volumes: {data: {}}
     command: ['%d', %s]
     restart: always
     expose: [80]
-    healthcheck: {test: [CMD, check], interval: 5s}
+    healthcheck: {test: [CMD, check], interval: 1m, start_period: 1m}
     deploy: {update_config: {order: start-first}}
   cache: {image: 'app:%d', restart: always}
 `
@@ -105,38 +105,40 @@ type teamRepo struct {
 // teamLife is a cluster, and what its team knows about it.
 type teamLife struct {
 	*teamCluster
-	random           *rand.Rand
-	journal          []string
-	shop, blog, wiki *teamRepo
-	pulls            []*pullRequest // those that are open
-	db               *writer
-	containers       map[string]projectState // by project: those that ran when the cluster was last at rest
-	pulling          atomic.Value            // the image that the registry's fault delays
-	unhealthy        sync.Map                // the images whose healthcheck fails
-	numbers          int                     // of releases and pull requests
+	random     *rand.Rand
+	journal    []string
+	shop       *teamRepo
+	followed   []*teamRepo
+	pulls      []*pullRequest // those that are open
+	db         *writer
+	containers map[string]projectState // by project: those that ran when the cluster was last at rest
+	pulling    atomic.Value            // the image that the registry's fault delays
+	unhealthy  sync.Map                // the images whose healthcheck fails
+	numbers    int                     // of releases and pull requests
 
 	mu          sync.Mutex
 	migrated    map[int]bool // the releases whose migration has started; guarded by mu
 	isDisturbed bool         // a node or an engine fails, or data is replaced; guarded by mu
 }
 
-func (l *teamLife) repos() []*teamRepo { return []*teamRepo{l.shop, l.blog, l.wiki} }
+func (l *teamLife) repos() []*teamRepo { return append([]*teamRepo{l.shop}, l.followed...) }
 
 // inTeamLife runs steps in virtual time, once everything runs and has a backup.
 func inTeamLife(t *testing.T, seed uint64, steps func(*teamLife)) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
-		l := newTeamLife(t, seed)
+		l := newTeamLife(t, seed, []string{"blog", "staging"}, []string{"wiki"})
 		l.useThreeServers()
 		l.useGitHost()
 		l.begin(steps, l.db.run, l.watchVisitors)
 	})
 }
 
-func newTeamLife(t *testing.T, seed uint64) *teamLife {
+// newTeamLife returns a cluster that follows one repository for each list of projects.
+func newTeamLife(t *testing.T, seed uint64, followed ...[]string) *teamLife {
 	c := &teamCluster{builtCluster: &builtCluster{git: newLifeRepo(t)}}
 	c.lifeCluster = newLifeCluster(t, c.git.dir, newLifeKey(t))
-	settings := fmt.Sprintf(teamSettings, t.TempDir())
+	settings := fmt.Sprintf(teamSettings, strings.Join(slices.Concat(followed...), ", "), t.TempDir())
 	c.files = map[string][]byte{
 		"mainstay.yaml": []byte(strings.Replace(fmt.Sprintf(builtSettings, true), "rollbackOnFailure", settings, 1)),
 		"alerts.yaml":   []byte(alertSecret),
@@ -147,7 +149,9 @@ func newTeamLife(t *testing.T, seed uint64) *teamLife {
 	l.containers = map[string]projectState{}
 	l.db = &writer{t: t, cluster: c.lifeCluster}
 	l.shop = &teamRepo{lifeRepo: c.git, projects: []string{"shop"}, files: c.files, cache: 1}
-	l.blog, l.wiki = l.follow("blog", "staging"), l.follow("wiki")
+	for _, projects := range followed {
+		l.followed = append(l.followed, l.follow(projects...))
+	}
 	l.push(l.shop, l.nextRelease(works), object.CheckPassed, 0, "begin")
 	for name, n := range c.nodes {
 		n.engine.Behave(func(cfg runtime.ContainerConfig) runtimetest.Behaviour { return l.behave(name, cfg) })
