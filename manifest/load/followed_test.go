@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -95,6 +96,45 @@ func TestFollowedRepositoryReachesOnlyItsOwnProject(t *testing.T) {
 		isWanted := func(p string) bool { return strings.HasPrefix(p, "shop/") && strings.Contains(p, tc[1]) }
 		if !slices.ContainsFunc(problems, isWanted) {
 			t.Errorf("%s: got %q, want %q", tc[0], problems, tc[1])
+		}
+	}
+}
+
+func TestFollowedRepositoryCannotRankItselfAboveOthers(t *testing.T) {
+	for keys, rank := range map[string]string{
+		"oom_score_adj: -900":                            "-900",
+		"cpu_shares: 4096":                               "4096",
+		"deploy: {resources: {reservations: {cpus: 4}}}": "4096",
+		"ulimits: {rtprio: 99, nofile: 2048}":            "rtprio",
+		"ulimits: {nice: 40}":                            "nice",
+		"container_name: bank-web-1":                     `"fixed":"bank-web-1"`,
+	} {
+		render := func(files map[string]string) (objects, notes string) {
+			set, problems := loadtest.Load(t, files)
+			if len(problems) > 0 {
+				t.Fatalf("%s: %q", keys, problems)
+			}
+			for _, o := range set.Objects {
+				if o.Object.GetNamespace() != "shop" {
+					continue
+				}
+				objects += fmt.Sprint(o.Object.GetAnnotations())
+				if d, ok := o.Object.(*appsv1.Deployment); ok {
+					objects += fmt.Sprint(d.Spec.Template.Annotations)
+				}
+			}
+			return objects, fmt.Sprint(set.Notes)
+		}
+		objects, notes := render(withFollowed(keys))
+		if strings.Contains(objects, rank) || !strings.Contains(notes, "shop/compose.yaml") {
+			t.Errorf("%s: got %s, and the notes %s", keys, objects, notes)
+		}
+
+		files := withFollowed(keys)
+		files["override.yaml"] = "services:\n  web:\n    " + keys + "\n"
+		files["mainstay.yaml"] = strings.Replace(files["mainstay.yaml"], "yaml]", "yaml, override.yaml]", 1)
+		if objects, _ = render(files); !strings.Contains(objects, rank) {
+			t.Errorf("%s in the cluster's repository: got %s", keys, objects)
 		}
 	}
 }

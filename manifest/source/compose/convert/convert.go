@@ -53,6 +53,7 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 		return Result{}, err
 	}
 	c.confinePreview()
+	c.confineFollowed()
 	c.listServices()
 	if err := c.addMounts(ctx); err != nil {
 		return Result{}, err

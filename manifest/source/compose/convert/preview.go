@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -88,14 +87,7 @@ func confineService(s *types.ServiceConfig, preview *project.Preview) {
 	for name, value := range preview.Address {
 		s.Environment = withEntry(s.Environment, name, &value)
 	}
-	for title, attachment := range s.Networks {
-		if dockeropts.IsDockerHostName(s.ContainerName) { // its neighbors may use that name
-			aliased := *cmp.Or(attachment, &types.ServiceNetworkConfig{})
-			aliased.Aliases = append(slices.Clone(aliased.Aliases), s.ContainerName)
-			s.Networks[title] = &aliased
-		}
-	}
-	s.ContainerName = ""
+	dropContainerName(s)
 
 	// A pull could move a tag that production uses.
 	if s.PullPolicy != types.PullPolicyNever {
@@ -110,9 +102,9 @@ func confineService(s *types.ServiceConfig, preview *project.Preview) {
 		return !isTraefikLabel(name) && !otherGuard.MatchString(name)
 	})
 	s.Annotations, s.Logging = nil, nil
-	maps.DeleteFunc(s.Ulimits, func(name string, _ *types.UlimitsConfig) bool {
-		return name == "nice" || name == "rtprio"
-	})
+	for _, name := range priorityUlimits {
+		delete(s.Ulimits, name)
+	}
 
 	s.SetScale(min(s.GetScale(), 1))
 	if s.Deploy != nil && s.Deploy.Mode == "global" {

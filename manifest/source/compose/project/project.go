@@ -37,7 +37,7 @@ type Project struct {
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository
 
-	Preview *Preview // nil unless the project is one
+	Preview *Preview // nil unless the project is a preview
 
 	Home      string   // the variable HOME, if it is an absolute path in plain text
 	IsUnnamed bool     // its Name is DefaultName for want of another
@@ -56,6 +56,7 @@ type Project struct {
 	Encrypted    []source.EncryptedFile
 	Placeholders encrypted.Placeholders
 
+	submodule string // see Choice
 	root      *node
 	namePlace source.Place
 	defined   map[source.Place]Variable
@@ -132,6 +133,11 @@ func (p *Project) Place(key Key) source.Place {
 		return n.place
 	}
 	return source.Place{Path: p.Root, Position: yamltree.Start()}
+}
+
+// IsFromFollowed reports whether a key is written in a followed repository, rather than in the cluster's.
+func (p *Project) IsFromFollowed(key Key) bool {
+	return p.submodule != "" && strings.HasPrefix(p.Place(key).Path, p.Repository.DisplayPath(p.submodule)+"/")
 }
 
 // KeyInFile returns a key for a value in a mounted file, so that problems can point there.

@@ -101,7 +101,7 @@ func newReader(repository *source.Repository, choice Choice) *reader {
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
 	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
 	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
-	p.slashed = map[string]bool{}
+	p.slashed, p.submodule = map[string]bool{}, choice.Submodule
 	p.foreign = map[string]source.Place{}
 	p.Dir, _ = source.Join(file, "..")
 	r := &reader{Project: p, choice: choice, variables: variables{}, included: variables{}}
