@@ -85,10 +85,14 @@ func (s *hostClient) Comment(ctx context.Context, pull int, text string) (link s
 	return s.api.webURL + fmt.Sprintf(s.commentPathFormat, pull, cmp.Or(posted.thread, posted.ID)), nil
 }
 
-// HasComment implements Forge. It records no outcome, because a token that can read comments may not write them.
-func (s *hostClient) HasComment(ctx context.Context, pull int) (bool, error) {
+// ReadComment implements Forge. It records no outcome, because a token that can read comments may not write them.
+func (s *hostClient) ReadComment(ctx context.Context, pull int) (string, error) {
 	found, err := s.findOwnComment(ctx, pull)
-	return found != nil, s.wrapError(fmt.Sprintf("list the comments of pull request %d", pull), err)
+	if found == nil {
+		return "", s.wrapError(fmt.Sprintf("list the comments of pull request %d", pull), err)
+	}
+	_, text, _ := strings.Cut(found.Body, "\n") // the first line is the marker
+	return strings.TrimLeft(text, "\r\n"), nil
 }
 
 func (s *hostClient) upsertComment(ctx context.Context, pull int, text string) (comment, error) {

@@ -9,8 +9,8 @@ type Forge interface {
 	// Comment creates or updates the cluster's single comment on a pull request. text is Markdown, and link is the
 	// comment's web URL.
 	Comment(ctx context.Context, pull int, text string) (link string, err error)
-	// HasComment reports whether a pull request has the cluster's comment.
-	HasComment(ctx context.Context, pull int) (bool, error)
+	// ReadComment returns the text of the cluster's comment on a pull request, or "" if there is none.
+	ReadComment(ctx context.Context, pull int) (string, error)
 	// Pulls returns the open pull requests.
 	Pulls(ctx context.Context) ([]Pull, error)
 	// SetStatus sets the commit status that belongs to this cluster.

@@ -125,7 +125,7 @@ func TestMissingScopeIsReportedWhileOtherCallsSucceed(t *testing.T) {
 		site.QueueFaults(forgetest.NoFault, forgetest.MissingScope)
 		_, _ = f.Comment(t.Context(), pull, "plan")
 		_, listing := f.Pulls(t.Context())
-		_, reading := f.HasComment(t.Context(), pull)
+		_, reading := f.ReadComment(t.Context(), pull)
 		setting := f.SetStatus(t.Context(), "abc", forge.Status{State: forge.Success, Context: "mainstay/a"})
 		if err := errors.Join(listing, reading, setting); err != nil {
 			t.Fatal(err)
@@ -140,13 +140,13 @@ func TestMissingScopeIsReportedWhileOtherCallsSucceed(t *testing.T) {
 	})
 }
 
-func TestHasCommentFindsOnlyTheClustersComment(t *testing.T) {
+func TestReadCommentFindsOnlyTheClustersComment(t *testing.T) {
 	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
 		site.AddComment(pull, "Looks good.")
-		before, _ := f.HasComment(t.Context(), pull)
+		before, _ := f.ReadComment(t.Context(), pull)
 		postComment(t, f, "plan")
-		if after, err := f.HasComment(t.Context(), pull); before || !after {
-			t.Errorf("before: %t, after: %t, error %v", before, after, err)
+		if after, err := f.ReadComment(t.Context(), pull); before != "" || after != "plan" {
+			t.Errorf("before: %q, after: %q, error %v", before, after, err)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/previews"
+	"github.com/mainstay-cluster/mainstay/forge/review"
 )
 
 // whyNoPreviews returns "" if the server may run previews.
@@ -27,5 +28,7 @@ func (s *server) previewsConfig() previews.Config {
 		Health:    s.health,
 		OnChange:  func() { fire(s.pullRequestTrigger) },
 		Log:       s.log,
+
+		WithoutPreview: review.WithoutPreview,
 	}
 }

@@ -21,7 +21,7 @@ type Fake struct {
 	pullsErr error
 	recorded Recorded
 	err      error
-	denied   error         // what Comment and HasComment return
+	denied   error         // what Comment and ReadComment return
 	changed  chan struct{} // closed at the next call; nil if nobody waits
 	attempts int
 }
@@ -78,7 +78,7 @@ func (f *Fake) Pulls(context.Context) ([]forge.Pull, error) {
 
 // Comment implements forge.Forge.
 func (f *Fake) Comment(ctx context.Context, pull int, text string) (link string, err error) {
-	if _, err := f.HasComment(ctx, pull); err != nil {
+	if _, err := f.ReadComment(ctx, pull); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("https://example.com/pull/%d", pull), f.record(func(s *Recorded) {
@@ -87,11 +87,11 @@ func (f *Fake) Comment(ctx context.Context, pull int, text string) (link string,
 	})
 }
 
-// HasComment implements forge.Forge.
-func (f *Fake) HasComment(_ context.Context, pull int) (bool, error) {
+// ReadComment implements forge.Forge.
+func (f *Fake) ReadComment(_ context.Context, pull int) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.recorded.Comments[pull] != "", f.denied
+	return f.recorded.Comments[pull], f.denied
 }
 
 // DeleteComment deletes the comment on a pull request.

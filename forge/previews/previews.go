@@ -34,7 +34,9 @@ type Config struct {
 	Forge     forge.Opener
 	Health    *health.Monitor
 	OnChange  func() // is called when a comment is out of date
-	Log       *slog.Logger
+	// WithoutPreview returns the comment for a pull request that has been closed.
+	WithoutPreview func(comment string) string
+	Log            *slog.Logger
 }
 
 type runner struct {

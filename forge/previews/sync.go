@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -60,10 +61,30 @@ func (r *runner) poll(ctx context.Context) error {
 	if want.open, err = r.repository.list(ctx, host, r.all()); err != nil {
 		return err
 	}
-	if err := r.track(ctx, want); err != nil || len(want.open) == 0 {
+	before := r.all()
+	if err := r.track(ctx, want); err != nil {
 		return err
 	}
+	for _, p := range before {
+		if _, isOpen := want.open[p.Pull]; !isOpen && p.Submodule == want.submodule {
+			r.sayRemoved(ctx, host, p.Pull)
+		}
+	}
+	if len(want.open) == 0 {
+		return nil
+	}
 	return r.readTemplate(ctx, view)
+}
+
+// sayRemoved updates the comment of a closed pull request. Each poll repeats that until the preview's record is gone.
+func (r *runner) sayRemoved(ctx context.Context, host forge.Forge, pull int) {
+	comment, err := host.ReadComment(ctx, pull)
+	if edited := r.WithoutPreview(comment); err == nil && edited != comment {
+		_, err = host.Comment(ctx, pull, edited)
+	}
+	if err != nil {
+		r.Log.Warn("cannot update the comment of a closed pull request", "pull", pull, "err", err)
+	}
 }
 
 // track records pushes, and removes the previews that are closed or have expired.

@@ -117,10 +117,10 @@ func (r *reviewer) findDeletedComment(ctx context.Context, refs []gitsync.Pull, 
 	}
 	number := pulls[dueRef].Number
 	seen[number] = time.Now()
-	exists, err := host.HasComment(ctx, number)
+	text, err := host.ReadComment(ctx, number)
 	if err != nil {
 		r.Log.Debug("cannot look for the comment of a pull request", "pull", number, "err", err)
-	} else if !exists {
+	} else if text == "" {
 		r.reviewed.outdate(dueRef)
 	}
 }

@@ -3,6 +3,9 @@ package review
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -59,6 +62,20 @@ var previewTitles = map[object.PreviewPhase]string{
 	object.PreviewFailed:   "❌ The preview has failed",
 	object.PreviewExpired:  "The preview has been removed",
 	object.PreviewRemoving: "The preview is being removed",
+}
+
+// previewSection matches the first lines of previewLines: the title, and its list.
+var previewSection = regexp.MustCompile(`(?m)^\*\*(?:` + strings.Join(slices.Sorted(maps.Values(previewTitles)), "|") +
+	`)\*\*.*(?:\n- .*)*`)
+
+// WithoutPreview returns the comment for a pull request that has been closed. The plan stays as a record.
+func WithoutPreview(comment string) string {
+	at := previewSection.FindStringIndex(comment)
+	if at == nil {
+		return comment
+	}
+	title := "**" + previewTitles[object.PreviewExpired] + "**, because this pull request is closed."
+	return comment[:at[0]] + title + comment[at[1]:]
 }
 
 func previewLines(p *object.Preview, log []string) []string {

@@ -162,6 +162,9 @@ func TestPreviewFollowsItsPullRequest(t *testing.T) {
 		}
 		c.forge.FailPulls(nil)
 		p.expectGone()
+		comment := c.forge.Recorded().Comments[7]
+		servertest.ExpectTexts(t, "the comment", comment, "### ", "has been removed**, because this pull request is closed")
+		expectNoTexts(t, "the comment", comment, "http://shop-pr-7")
 	})
 }
 
