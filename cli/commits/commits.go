@@ -53,8 +53,9 @@ type Reader struct {
 	Namespace string
 	fetcher   *fetch.User
 	loader    load.Loader
-	mounts    remote.Mounts       // may be nil
-	active    object.RevisionSpec // empty unless the cluster was asked for it
+	running   Running   // empty unless the cluster was asked for it
+	submodule string    // the followed submodule that Repo is a clone of, or ""
+	base      load.Tree // the running files of the cluster's repository, if Repo is a followed one
 }
 
 // NewReader returns a Reader for the manifests in a directory of repo.
@@ -108,10 +109,6 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err := CheckRepository(ctx, c, "Run this command in a clone of that repository."); err != nil {
 		return "", err
 	}
-	if len(worktree.SubmodulesOf(".", &cluster.Status)) > 0 {
-		const text = "this is a followed repository: run this command in a clone of %s"
-		return "", fmt.Errorf(text, output.OneLine(cluster.Status.Repo))
-	}
 	if dir == "" {
 		r.dir = worktree.CleanDir(cluster.Status.Path)
 	}
@@ -125,16 +122,16 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err != nil {
 		return "", err
 	}
-	r.active = revision.Spec
-	r.mounts = Running{&cluster.Status, revision.Spec, ".", r.fetcher}.Mount
-	if ref != "" {
-		return ref, nil
+	r.running = Running{&cluster.Status, revision.Spec, ".", r.fetcher}
+	if err := r.use(ctx, r.Repo, cmp.Or(worktree.SubmodulesOf(".", &cluster.Status)...)); err != nil {
+		return "", err
 	}
-	if !worktree.HasCommit(r.Repo, revision.Spec.BaseCommit()) {
-		return "", fmt.Errorf("the cluster's active commit %s is not in the local repository: run `git fetch`",
-			display.ShortCommit(revision.Spec.BaseCommit()))
+	active := revision.Spec.CommitOf(r.submodule)
+	if ref == "" && !worktree.HasCommit(r.Repo, active) {
+		const text = "the cluster's active commit %s is not in the local repository: run `git fetch`"
+		return "", fmt.Errorf(text, display.ShortCommit(active))
 	}
-	return revision.Spec.BaseCommit(), nil
+	return cmp.Or(ref, active), nil
 }
 
 // Commit returns the commit that ref names.
@@ -163,11 +160,10 @@ func CommitError(hash plumbing.Hash, err error) error {
 // Load returns the objects that a commit declares. A commit with problems declares no objects, because a cluster would
 // reject it. Policies do not count, since they may be newer than the commit.
 func (r *Reader) Load(ctx context.Context, c *gitobject.Commit) (load.Set, []object.Problem, error) {
-	tree, err := load.Git(r.Repo.Storer, c.Hash, r.dir)
+	tree, err := r.treeOf(c)
 	if err != nil {
 		return load.Set{}, nil, err
 	}
-	tree = remote.WithMounts(tree, r.mounts)
 	return r.loader.LoadWith(ctx, remote.WithFetcher(tree, r.fetcher), load.Lenient())
 }
 
@@ -200,13 +196,14 @@ func FindObject(objects []load.Object, ref lookup.Ref) *load.Object {
 }
 
 // OpenObject is like OpenCommits, and also resolves a name as lookup.Find does.
-// It refuses an object of a followed repository, whose history the commits here do not have.
+// The Reader and the commit are of the repository that declares the object.
 func (o *Options) OpenObject(ctx context.Context, name, at string) (*Reader, *gitobject.Commit, lookup.Ref, error) {
 	r, commit, ref, err := o.resolveObject(ctx, name, at)
 	if err != nil {
 		return nil, nil, ref, err
 	}
-	return r, commit, ref, r.checkNotFollowed(ctx, commit, ref)
+	commit, err = r.moveToOwner(ctx, commit, ref, at != "")
+	return r, commit, ref, err
 }
 
 func (o *Options) resolveObject(
@@ -231,7 +228,7 @@ func (o *Options) resolveObject(
 	if notAnObject == nil {
 		m, ambiguous = t.Find(ObjectsOf(declared), namespace)
 	} else {
-		m, ambiguous = lookup.Find(ObjectsOf(declared), name, namespace, lookup.WorkingProject)
+		m, ambiguous = lookup.Find(ObjectsOf(declared), name, namespace, r.workingProject)
 	}
 	switch {
 	case m.Object != nil:

@@ -63,7 +63,7 @@ func (r Running) Mount(ctx context.Context, submodule string) (load.Tree, error)
 
 // Tree returns all files. own takes the place of a submodule, unless that is "".
 func (r Running) Tree(ctx context.Context, submodule string, own load.Tree) (load.Tree, error) {
-	base, err := r.open(ctx, object.Pin{Repo: r.Status.Repo, Commit: r.Spec.BaseCommit()}, r.Status.Path)
+	base, err := r.open(ctx, r.pin(""), r.Status.Path)
 	if err != nil {
 		const text = "read the cluster's repository, which has this application's settings: %w\n" +
 			"Use an account that can read it, or run this command in the submodule's directory of an up-to-date clone"
@@ -82,14 +82,30 @@ func (r Running) Replace(tree load.Tree, submodule string, own load.Tree) load.T
 	})
 }
 
-func (r Running) open(ctx context.Context, pin object.Pin, dir string) (load.Tree, error) {
-	root, _ := worktree.WorktreeRoot(r.Dir) // without a clone, the commit is fetched
+// pin returns the running commit of a followed submodule, or for "" of the cluster's repository.
+func (r Running) pin(submodule string) object.Pin {
+	if submodule == "" {
+		return object.Pin{Repo: r.Status.Repo, Commit: r.Spec.BaseCommit()}
+	}
+	return r.Spec.Pin(submodule)
+}
+
+// cloneWith returns a clone in or around Dir that has a commit, or nil.
+func (r Running) cloneWith(pin object.Pin) *git.Repository {
+	root, _ := worktree.WorktreeRoot(r.Dir) // there may be no clone
 	outer, _ := worktree.WorktreeRoot(filepath.Dir(root))
-	hash := plumbing.NewHash(pin.Commit)
 	for _, nearby := range []string{root, filepath.Join(root, pin.Path), filepath.Join(outer, pin.Path)} {
 		if clone, err := worktree.OpenClone(nearby); err == nil && worktree.HasCommit(clone.Repository, pin.Commit) {
-			return load.Git(clone.Storer, hash, dir)
+			return clone.Repository
 		}
+	}
+	return nil
+}
+
+func (r Running) open(ctx context.Context, pin object.Pin, dir string) (load.Tree, error) {
+	hash := plumbing.NewHash(pin.Commit)
+	if clone := r.cloneWith(pin); clone != nil {
+		return load.Git(clone.Storer, hash, dir)
 	}
 	if filepath.IsAbs(pin.Repo) {
 		repo, err := git.PlainOpen(pin.Repo)
@@ -116,17 +132,79 @@ func (r Running) addressOf(repo string) string {
 	return address
 }
 
-// checkNotFollowed returns an error if a followed repository declares an object.
-func (r *Reader) checkNotFollowed(ctx context.Context, commit *gitobject.Commit, ref lookup.Ref) error {
-	pin := r.active.Pin(cmp.Or(ref.Namespace, ref.Name))
-	if pin.Commit == "" {
-		return nil
+// use makes the Reader read the commits of a followed submodule, or for "" those of the cluster's repository.
+func (r *Reader) use(ctx context.Context, clone *git.Repository, submodule string) (err error) {
+	r.Repo, r.submodule = clone, submodule
+	if submodule != "" {
+		r.loader.OwnURLs, r.loader.LocalBranch = []string{r.running.Status.Repo}, r.running.Status.Branch
+		r.base, err = r.running.Tree(ctx, "", nil)
+	}
+	return err
+}
+
+func (r *Reader) workingProject() string {
+	if r.submodule != "" {
+		return r.submodule
+	}
+	return lookup.WorkingProject()
+}
+
+// treeOf returns the files of a commit, with the running files of the cluster's other repositories.
+func (r *Reader) treeOf(c *gitobject.Commit) (load.Tree, error) {
+	if r.submodule != "" {
+		own, err := load.Git(r.Repo.Storer, c.Hash, "")
+		return r.running.Replace(r.base, r.submodule, own), err
+	}
+	tree, err := load.Git(r.Repo.Storer, c.Hash, r.dir)
+	if err != nil || r.running.Status == nil {
+		return tree, err
+	}
+	return remote.WithMounts(tree, r.running.Mount), nil
+}
+
+// moveToOwner turns to the running commit of the repository that declares an object, if that is not the Reader's.
+// isChosen means that the user has named the commit.
+func (r *Reader) moveToOwner(
+	ctx context.Context, commit *gitobject.Commit, ref lookup.Ref, isChosen bool,
+) (*gitobject.Commit, error) {
+	if len(r.running.Spec.Pins) == 0 {
+		return commit, nil
 	}
 	declared, _ := r.Objects(ctx, commit) // the command reports an invalid commit, or skips it
-	if o := FindObject(declared, ref); o == nil || !o.IsFromCompose() {
-		return nil
+	o, owner := FindObject(declared, ref), ""
+	if o != nil && o.Application.IsFollowed() {
+		owner = path.Base(o.Application.Submodule)
 	}
-	const text = "%s is a followed repository, so its changes are not among the commits here: " +
-		"see `mainstay history`, or `git log` in a clone of %s"
-	return fmt.Errorf(text, pin.Name(), output.OneLine(pin.Repo))
+	if o == nil || owner == r.submodule {
+		return commit, nil
+	}
+	pin := r.running.pin(owner)
+	clone := r.running.cloneWith(pin)
+	if clone == nil || isChosen {
+		const text = "%s is declared in another repository: run this command in an up-to-date clone of %s"
+		return nil, fmt.Errorf(text, ref.Text(), output.OneLine(pin.Repo))
+	}
+	if err := r.use(ctx, clone, owner); err != nil {
+		return nil, err
+	}
+	return r.Commit(pin.Commit)
+}
+
+// File is a file in a commit of a local clone.
+type File struct {
+	Repo   *git.Repository // nil if there is no clone of its repository
+	Commit plumbing.Hash
+	Path   string
+}
+
+// Locate returns where a loaded file is stored. A followed project also has files in the cluster's repository.
+func (r *Reader) Locate(commit *gitobject.Commit, name string) File {
+	if r.submodule == "" {
+		return File{r.Repo, commit.Hash, name}
+	}
+	if inside, isOwn := strings.CutPrefix(name, r.running.pin(r.submodule).Path+"/"); isOwn {
+		return File{r.Repo, commit.Hash, inside}
+	}
+	base := r.running.pin("")
+	return File{r.running.cloneWith(base), plumbing.NewHash(base.Commit), name}
 }

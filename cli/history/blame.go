@@ -102,6 +102,10 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 	if err := blameFields(cmd.Context(), reader, commit, fields); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(fields, func(f BlamedField) bool { return f.Commit == "" }) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Some lines are in the cluster's repository. To see their commits, "+
+			"run this command in a clone of it, with the submodule checked out.")
+	}
 	return o.output.Write(cmd.OutOrStdout(), fields, func(w io.Writer) error { return printBlame(w, fields) })
 }
 
@@ -158,10 +162,12 @@ func printBlame(w io.Writer, fields []BlamedField) error {
 	rows := [][]output.Cell{output.PlainCells("COMMIT", "AUTHOR", "DATE", "LOCATION", "FIELD")}
 	for _, f := range fields {
 		location := output.Location(f.Path, f.Line)
-		date := f.Time.Format("2006-01-02")
-		commit := display.ShortCommit(f.Commit)
-		rows = append(rows, output.PlainCells(commit, output.AuthorName(f.Author), date, location,
-			output.OneLine(f.Field)))
+		commit, author, date := "-", "-", "-"
+		if f.Commit != "" {
+			commit, author = display.ShortCommit(f.Commit), output.AuthorName(f.Author)
+			date = f.Time.Format("2006-01-02")
+		}
+		rows = append(rows, output.PlainCells(commit, author, date, location, output.OneLine(f.Field)))
 	}
 	return output.WriteList(w, "", rows)
 }

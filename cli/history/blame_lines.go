@@ -23,21 +23,22 @@ import (
 const maxBlameTime = time.Minute
 
 // blameFields fills in the commit, author and time of each field. For a field that spans several lines, it uses the
-// most recently changed line.
+// most recently changed line. It skips the fields of a repository that has no local clone.
 func blameFields(ctx context.Context, r *commits.Reader, commit *gitobject.Commit, fields []BlamedField) error {
 	timeout := fmt.Errorf("reading the history timed out after %s", maxBlameTime)
 	ctx, cancel := context.WithTimeoutCause(ctx, maxBlameTime, timeout)
 	defer cancel()
-	start, err := gitobject.GetCommit(contextStorer{r.Repo.Storer, ctx}, commit.Hash)
-	if err != nil {
-		return commits.CommitError(commit.Hash, err)
-	}
 	files := map[string][]*git.Line{}
 	for i := range fields {
 		f := &fields[i]
 		lines, known := files[f.Path]
 		if !known {
-			if lines, err = blameFile(ctx, start, f.Path); err != nil {
+			file := r.Locate(commit, f.Path)
+			if file.Repo == nil {
+				continue
+			}
+			var err error
+			if lines, err = blameFile(ctx, file); err != nil {
 				return err
 			}
 			files[f.Path] = lines
@@ -59,7 +60,12 @@ func blameFields(ctx context.Context, r *commits.Reader, commit *gitobject.Commi
 	return nil
 }
 
-func blameFile(ctx context.Context, commit *gitobject.Commit, path string) ([]*git.Line, error) {
+func blameFile(ctx context.Context, file commits.File) ([]*git.Line, error) {
+	commit, err := gitobject.GetCommit(contextStorer{file.Repo.Storer, ctx}, file.Commit)
+	if err != nil {
+		return nil, commits.CommitError(file.Commit, err)
+	}
+	path := file.Path
 	result, err := git.Blame(commit, path)
 	switch {
 	case ctx.Err() != nil:

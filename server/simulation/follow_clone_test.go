@@ -56,7 +56,7 @@ func TestCommandsInTheClustersCloneKnowTheApplicationsCommits(t *testing.T) {
 		c.git.enterClone()
 		c.expectOutput("revert", broken[:7]+" of blog", blog.dir, "--to")
 		clitest.Shell(t, "git diff --exit-code HEAD")
-		c.expectOutput("history blog/site", "followed repository", blog.dir)
+		c.expectOutput("history blog/site", "in another repository", blog.dir)
 		c.edit("mainstay.yaml", "follow:", "checks: [test], follow:")
 		must(t, os.WriteFile("mainstay.yaml", c.files["mainstay.yaml"], 0o600))
 		c.expectOutput("plan", "spec.checks cannot take effect")
@@ -70,5 +70,30 @@ func TestCommandsInTheClustersCloneKnowTheApplicationsCommits(t *testing.T) {
 
 		blog.enterClone()
 		c.expectOutput("revert", "to "+good[:7])
+	})
+}
+
+func TestHistoryAndBlameShowAFollowedProjectsOwnCommits(t *testing.T) {
+	aloneOnFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
+		first := blog.head.String()
+		edit := blog.pushProject("{image: app:1}", "{image: app:2, environment: {MODE: '${MODE:-}'}}")
+		other := blog.release("echo compiled")
+		blog.wantRunning(other)
+		c.files["blog.env"] = []byte("MODE=fast\n")
+		c.edit("mainstay.yaml", "follow:", "compose: [{files: [blog/compose.yaml], envFile: blog.env}], follow:")
+		c.commit("set a variable")
+		c.awaitPhase(object.RevisionConverged)
+
+		blog.enterClone()
+		c.expectOutput("history job", edit[:7], "app:2", first[:7])
+		c.expectOutput("blame job", edit[:7], "blog/compose.yaml:3", "- - - blog.env:1", "in the cluster's repository")
+		c.expectOutput("diff "+first+" "+edit, "blog/job", "app:2")
+		c.expectOutput("history shop/web", "in another repository", c.git.dir)
+
+		c.git.enterClone()
+		must(t, os.CopyFS("blog/.git", os.DirFS(blog.dir)))
+		clitest.Shell(t, "mkdir -p blog/.git/refs")
+		c.expectOutput("history blog/job", edit[:7], "app:2")
+		c.expectOutput("blame blog/job", edit[:7], c.git.head.String()[:7], "blog.env:1")
 	})
 }
