@@ -45,9 +45,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 	tx.SetStatus(marked)
 	recordFailure(tx, failed, failure)
 	cancelDeletionsAfter(tx, fallback, scope)
-	if scope.Only == "" {
-		cancelTransfersAfter(tx, fallback, culprits, now)
-	}
+	cancelTransfersAfter(tx, failed.Spec.Submodule, fallback, culprits, now)
 	if isKnown {
 		tx.Update(target)
 		tx.SetStatus(target)

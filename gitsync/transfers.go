@@ -48,15 +48,15 @@ func firstSeen(r state.Reader, c *loadedCommit) time.Time {
 // skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier
 // commits of its push, the heads of merged branches, and commits that were rejected or held.
 func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes []object.Problem) {
-	active, ok := tables.RunningRevision(r, "")
-	if !ok || c.submodule != "" {
+	active, ok := tables.RunningRevision(r, c.submodule)
+	if !ok {
 		return nil
 	}
-	known := volumeTrailers(c.message, own)
+	known := volumeTrailers(c.message, c.submodule, own)
 	corrects := len(plan.TransferTrailers(c.message)) > 0
 	queue := slices.Clone(c.parents)
 	for i := 0; i < min(len(queue), maxSkipped); i++ {
-		revision, seen := state.Get[*object.Revision](r, state.Key{Name: RevisionName(queue[i].String())})
+		revision, seen := tables.RevisionOf(r, c.submodule, queue[i].String())
 		earlier, err := gitobject.GetCommit(c.objects, queue[i])
 		if err != nil || seen && !revision.IsRejectedOrHeld() {
 			continue // A shallow history ends here, or the commit has been active.
@@ -70,7 +70,7 @@ func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes
 			continue
 		}
 		mayBeForeign := seen && intent.IsHeldForScope(revision)
-		for _, line := range volumeTrailers(earlier.Message, own) {
+		for _, line := range volumeTrailers(earlier.Message, c.submodule, own) {
 			if slices.Contains(known, line) || plan.WasApplied(r, line, earlier.Hash.String()) {
 				continue
 			}
@@ -78,7 +78,8 @@ func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes
 			if mayBeForeign {
 				notes = append(notes, plan.UnconfirmedTrailer(line, shortHash(earlier.Hash)))
 			} else {
-				notes = append(notes, plan.SkippedTrailer(r, line, shortHash(earlier.Hash)))
+				line = trailer.ForRepository(tables.Cluster(r), c.submodule).Qualify(line)
+				notes = append(notes, plan.SkippedTrailer(line, shortHash(earlier.Hash)))
 			}
 		}
 	}
@@ -86,20 +87,23 @@ func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes
 }
 
 // volumeTrailers returns the trailers of a commit message that act on a cluster's volumes, without their scope.
-func volumeTrailers(message string, own trailer.Scope) (lines []string) {
+func volumeTrailers(message, submodule string, own trailer.Scope) (lines []string) {
 	for _, m := range plan.Mentions(message) {
-		if line, scope := trailer.CutScope(m.String()); plan.AffectsData(m) && scope.Matches(own) {
+		line, scope := trailer.CutScope(m.String())
+		if plan.AffectsData(m) && scope.Matches(own) && intent.CountsIn(submodule, m) {
 			lines = append(lines, line)
 		}
 	}
 	return lines
 }
 
-// cancelTransfersAfter cancels the unfinished renames of the commits after a revision, which have been rolled back. It
-// cancels their restores only if those cannot go on.
-func cancelTransfersAfter(tx *state.Txn, fallback *object.Revision, culprits []object.Subject, now time.Time) {
+// cancelTransfersAfter cancels the unfinished renames of a repository's commits after a revision, which have been
+// rolled back. It cancels their restores only if those cannot go on.
+func cancelTransfersAfter(
+	tx *state.Txn, submodule string, fallback *object.Revision, culprits []object.Subject, now time.Time,
+) {
 	volumes.CancelRequested(tx, now, func(task *object.VolumeTask) bool {
-		revision, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(task.Spec.Commit)})
+		revision, ok := tables.RevisionOf(tx, submodule, task.Spec.Commit)
 		if !ok || revision.Name == fallback.Name || rescue.OutlastsRollback(tx, task, culprits) {
 			return false
 		}

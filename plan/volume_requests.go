@@ -37,6 +37,9 @@ func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, delete
 	q := requestChecker{r: r, desired: desired, named: slices.Clone(deletes)}
 	for _, line := range lines {
 		request, err := q.check(line)
+		if err == nil && p.scope.Only != "" && request.claim.Namespace != p.scope.Only {
+			err = errors.New("the volume belongs to another project")
+		}
 		if err != nil {
 			all = append(all, invalidTrailer(line, err))
 			continue
@@ -63,12 +66,14 @@ func WasApplied(r state.Reader, line, commit string) bool {
 	return err == nil && volumes.WasRestoredBy(r, t.claim, commit)
 }
 
-// startTransfers starts the transfers of a plan, and cancels those of earlier commits that cannot succeed.
+// startTransfers starts the transfers of a plan, and cancels those of the repository's earlier commits that cannot
+// succeed.
 func (p *Plan) startTransfers(tx *state.Txn, commit string, now time.Time) {
 	volumes.CancelRequested(tx, now, func(task *object.VolumeTask) bool {
 		isGone := task.Spec.Type == object.TaskRebind &&
 			volumes.OwnVolume(tx, volumes.ClaimOfTask(task), task.Spec.Volume) == nil
-		return task.Spec.Commit != commit && (task.Status.NotFound || isGone)
+		isEarlier := task.Spec.Commit != commit && volumes.Requester(tx, task) == p.scope.Only
+		return isEarlier && (task.Status.NotFound || isGone)
 	})
 	for i := range p.transfers {
 		request := &p.transfers[i]

@@ -17,7 +17,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Keys of the commit message trailers that choose the data of a claim. Like DeleteVolume, they take effect only once:
@@ -161,8 +160,7 @@ func claimNamed(claims []*corev1.PersistentVolumeClaim, name string) (found stri
 }
 
 // SkippedTrailer returns the note on a line that acts on data, in a commit that the cluster has passed over.
-func SkippedTrailer(r state.Reader, line, commit string) object.Problem {
-	line = trailer.For(tables.Cluster(r)).Qualify(line)
+func SkippedTrailer(line, commit string) object.Problem {
 	return ignoredTrailer(line, "commit "+commit+" was never the active one: to apply it, repeat it in a new commit")
 }
 

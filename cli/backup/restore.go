@@ -37,6 +37,8 @@ type Restore struct {
 	NewerOneOffs []object.OneOffService `json:"newerOneOffs,omitempty"`
 
 	notes []string
+	// submodule is the volume's project if the working tree is its followed repository, or else "".
+	submodule string
 }
 
 func backupRestoreCommand() *cobra.Command {
@@ -109,7 +111,11 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 		return nil, err
 	}
 	r := &Restore{Volume: listed[i].name(), Backup: listed[i]}
-	r.Line = trailer.For(&cluster).Line(trailer.RestoreVolume, r.Volume+"@"+r.rollForward(when, backups[0]))
+	if project := backups[0].Namespace; slices.Contains(worktree.SubmodulesOf(".", &cluster.Status), project) {
+		r.submodule = project
+	}
+	scope := trailer.ForRepository(&cluster, r.submodule)
+	r.Line = scope.Line(trailer.RestoreVolume, r.Volume+"@"+r.rollForward(when, backups[0]))
 	r.NewerOneOffs = object.NewerOneOffs(backups[0].Status.OneOffs, r.Backup.DataTime().Time)
 	r.Stops = usersOf(ctx, c, backups[0].Namespace, backups[0].Name)
 	return r, nil
@@ -207,18 +213,33 @@ func printRestores(w io.Writer, restores []*Restore, status *object.ClusterStatu
 		names = append(names, r.Volume)
 		lines = append(lines, "-m "+output.ShellQuote(output.OneLine(r.Line)))
 	}
-	where := ""
-	if len(status.Followed) > 0 {
-		where = " this command in a clone of " + output.OneLine(status.Repo)
-	}
-	if len(worktree.SubmodulesOf(".", status)) > 0 {
-		return fmt.Errorf("this is a followed repository, whose commits cannot restore data: run%s", where)
+	where, err := whereToCommit(restores, status)
+	if err != nil {
+		return err
 	}
 	printReverts(w, restores, status)
 	const advice = "Nothing has changed yet. To restore, run%s:\n\n  git commit --allow-empty -m %s %s && git push\n"
 	subject := output.OneLine("Restore " + strings.Join(names, ", "))
-	_, err := fmt.Fprintf(w, advice, where, output.ShellQuote(subject), strings.Join(lines, " "))
+	_, err = fmt.Fprintf(w, advice, where, output.ShellQuote(subject), strings.Join(lines, " "))
 	return err
+}
+
+// whereToCommit completes the advice "run". It returns an error if the working tree cannot commit all the restores.
+func whereToCommit(restores []*Restore, status *object.ClusterStatus) (string, error) {
+	inCluster := " this command in a clone of " + output.OneLine(status.Repo)
+	own := restores[0].submodule
+	isForeign := func(r *Restore) bool { return r.submodule == "" || r.submodule != own }
+	switch {
+	case len(status.Followed) == 0:
+		return "", nil
+	case len(worktree.SubmodulesOf(".", status)) == 0:
+		return inCluster, nil
+	case status.Level < object.ProtectionLevel:
+		return "", fmt.Errorf("the servers are too old to restore from a followed repository: run%s", inCluster)
+	case slices.ContainsFunc(restores, isForeign):
+		return "", fmt.Errorf("a followed repository can restore only the volumes of its project: run%s", inCluster)
+	}
+	return " this command on the branch " + output.OneLine(status.Of(own).Branch), nil
 }
 
 // printReverts says how to keep the one-off services that may be newer than the data from repeating a mistake. Only a
@@ -232,7 +253,7 @@ func printReverts(w io.Writer, restores []*Restore, status *object.ClusterStatus
 		}
 		printed = append(printed, project)
 		where, revert := "", "git revert --no-commit COMMIT"
-		if slices.Contains(status.Submodules(), project) {
+		if r.submodule == "" && slices.Contains(status.Submodules(), project) {
 			where, revert = ", in a clone of "+output.OneLine(project), "git revert COMMIT && git push && mainstay wait"
 		}
 		const format = "If a migration has damaged the data, it would do so again. So first revert its commit%s:\n\n" +

@@ -224,7 +224,10 @@ func PrintHeld(w io.Writer, c Commit) error {
 // PrintRestores says which data a commit has restored, and how to undo that.
 func PrintRestores(w io.Writer, c Commit) {
 	where := ""
-	if c.hasFollowed {
+	switch {
+	case c.Submodule != "":
+		where = ", run this in the repository of " + output.OneLine(c.Submodule)
+	case c.hasFollowed:
 		where = ", run this in the cluster's repository"
 	}
 	for _, r := range c.Restores {

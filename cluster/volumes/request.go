@@ -61,6 +61,14 @@ func CancelRequested(tx *state.Txn, now time.Time, cancel func(*object.VolumeTas
 	}
 }
 
+// Requester returns the followed submodule whose commit has requested a transfer, or "".
+func Requester(r state.Reader, task *object.VolumeTask) string {
+	if _, isOwn := tables.RevisionOf(r, task.Namespace, task.Spec.Commit); isOwn {
+		return task.Namespace
+	}
+	return ""
+}
+
 // LastVolume returns the volume that a claim has, or that a new claim of this name would get, or nil.
 func LastVolume(r state.Reader, key state.Key) *corev1.PersistentVolume {
 	if claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key); ok {
@@ -165,11 +173,12 @@ func recordInRevision(
 	case task.Spec.Type != object.TaskRebind || old == nil: // a rename gives its data to a claim that had none
 		return
 	}
+	submodule := Requester(tx, task)
 	if old != nil {
-		done.Undo = trailer.For(tables.Cluster(tx)).Line(trailer.RestoreVolume, done.Volume+"@"+old.Name)
+		done.Undo = trailer.ForRepository(tables.Cluster(tx), submodule).Line(trailer.RestoreVolume, done.Volume+"@"+old.Name)
 	}
 	for _, revision := range slices.Collect(state.List[*object.Revision](tx, "")) {
-		if revision.Spec.Commit == task.Spec.Commit {
+		if revision.Spec.Commit == task.Spec.Commit && revision.Spec.Submodule == submodule {
 			recorded := revision.DeepCopy()
 			recorded.Status.Restores = append(recorded.Status.Restores, done)
 			tx.Require(revision) // its controller writes the rest of the status

@@ -50,15 +50,11 @@ func (c *collector) backupMessage(backup *object.Backup) string {
 	} else if backup.Status.WAL.Error != "" { // it has the same target
 		message += ", whose WAL cannot be copied: " + backup.Status.WAL.Error
 	}
-	return message + "; " + volumes.WaiverAdvice(c, key) + c.whereTrailersCount()
-}
-
-// whereTrailersCount completes the advice to commit a trailer that acts on data.
-func (c *collector) whereTrailersCount() string {
+	message += "; " + volumes.WaiverAdvice(c, key)
 	if c.rev.Spec.Submodule != "" {
-		return " in the cluster's repository"
+		message += " in the cluster's repository"
 	}
-	return ""
+	return message
 }
 
 // missedBackups returns the volumes that the revision may have changed without the backup that it has asked for.

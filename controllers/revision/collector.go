@@ -94,7 +94,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 }
 
 // isOfOtherRepository reports whether a fact is outside the namespaces that the revision answers for. Only the
-// cluster's repository can ask for a drain or a restore, in any namespace.
+// cluster's repository can ask for a drain or a restore outside those.
 func (c *collector) isOfOtherRepository(f verdict.Fact) bool {
 	if f.Object == nil {
 		return false

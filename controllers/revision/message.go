@@ -36,7 +36,7 @@ func (c *collector) message(v verdict.Verdict, missed []object.MissedBackup) str
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
 		message += "; only if the update has damaged your data, revert and commit " + display.FirstFew(lines) +
-			c.whereTrailersCount() + ", which loses all later writes"
+			", which loses all later writes"
 	}
 	if len(missed) > 0 {
 		message += "; warning: " + display.FirstFew(missedTexts(missed))

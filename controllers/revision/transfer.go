@@ -33,7 +33,7 @@ func (c *collector) pendingTransfers() []verdict.Fact {
 			Text:        func() string { return transferMessage(c, task) },
 			State:       brokenIf(task.Status.NotFound && !volumes.AwaitsSource(c, task)),
 			Object:      task,
-			IsRequested: true,
+			IsRequested: volumes.Requester(c, task) == "",
 			Progress:    func(time.Time) time.Time { return c.transferProgress(task) },
 		}
 		if task.Spec.Waiting == "" || task.Status.Error != "" {

@@ -34,8 +34,8 @@ type Target struct {
 	Cluster   trailer.Scope // see ScopeOf
 	Active    string        // the name of the active revision
 	Revisions []*object.Revision
-	// IsSubmodule means that the commit is from a followed submodule. Revisions are then those of that repository.
-	IsSubmodule bool
+	// Submodule is the followed submodule that has the commit, or "". Revisions are those of that repository.
+	Submodule string
 	// HasNothingToKeep means that no volume is to be deleted. It saves a request to the Git host.
 	HasNothingToKeep bool
 }
@@ -44,7 +44,7 @@ type Target struct {
 // its own repository.
 func TargetOf(cluster *object.Cluster, submodule string, revisions []*object.Revision) Target {
 	scope := ScopeOf(cluster.Name, cluster.Status.Of(submodule).Branch, cluster.Status.Path)
-	t := Target{Cluster: scope, Revisions: timeline.Of(submodule, revisions), IsSubmodule: submodule != ""}
+	t := Target{Cluster: scope, Revisions: timeline.Of(submodule, revisions), Submodule: submodule}
 	if running := timeline.Running(submodule, revisions, cluster.Status.Revision); running != nil {
 		t.Active = running.Name
 	}
@@ -82,7 +82,7 @@ func Read(c Commit, t Target) Reading {
 	if active != nil && active.Spec.Commit != c.Hash.String() {
 		r.readReverts(active)
 	}
-	if t.IsSubmodule {
+	if t.Submodule != "" {
 		r.Reverted, r.Keeps = nil, nil // they may name the data of others
 	}
 	return r.Reading
@@ -116,16 +116,22 @@ func (r *reader) readTrailers() {
 	r.Message = strings.Join(lines, "\n")
 }
 
-// submoduleKeys are the trailers that count in a followed submodule. They concern only the commit's own changes.
+// submoduleKeys are the trailers that concern only a commit's own changes.
 var submoduleKeys = []string{
 	trailer.SkipChecks, plan.DeleteObjects, plan.ReplaceHistory, plan.ReplaceMounts, plan.ReplaceObjects,
+}
+
+// CountsIn reports whether a trailer counts in a repository. A followed one can restore only its own volumes.
+func CountsIn(submodule string, m trailer.Mention) bool {
+	isOwnRestore := m.Key == plan.RestoreVolume && strings.HasPrefix(m.Value, submodule+"/")
+	return submodule == "" || isOwnRestore || slices.Contains(submoduleKeys, m.Key)
 }
 
 // readTrailer returns the line that takes a trailer's place.
 func (r *reader) readTrailer(m trailer.Mention) string {
 	line, scope := trailer.CutScope(m.String())
 	switch {
-	case r.target.IsSubmodule && !slices.Contains(submoduleKeys, m.Key):
+	case !CountsIn(r.target.Submodule, m):
 		r.Notes = append(r.Notes, plan.NoEffect(m, "this is a followed repository: commit it in the cluster's"))
 	case !scope.Matches(r.target.Cluster):
 		if m.Key == plan.RenameVolume {

@@ -22,11 +22,14 @@ type Scope struct {
 // For returns the scope of the lines that are printed for a cluster, which may be nil. It has the branch, because
 // clusters that follow different branches may share their mainstay.yaml. It is empty as long as an older server may
 // have to read the line.
-func For(cluster *object.Cluster) Scope {
+func For(cluster *object.Cluster) Scope { return ForRepository(cluster, "") }
+
+// ForRepository is like For, for a line that is committed in a followed submodule.
+func ForRepository(cluster *object.Cluster, submodule string) Scope {
 	if cluster == nil || cluster.Status.Level < object.SafeguardsLevel {
 		return Scope{}
 	}
-	return Scope{Name: cluster.Name, Branch: cluster.Status.Branch}
+	return Scope{Name: cluster.Name, Branch: cluster.Status.Of(submodule).Branch}
 }
 
 func (s Scope) String() string {

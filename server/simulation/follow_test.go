@@ -8,7 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/state"
+
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -211,7 +214,7 @@ func TestP16RefusedHeadMovesWithOrAfterTheClustersCommit(t *testing.T) {
 	})
 }
 
-func TestP13FollowedRepositoryCannotActOnData(t *testing.T) {
+func TestP13FollowedRepositoryCannotActOnTheDataOfOthers(t *testing.T) {
 	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
 		backup := c.enableBackups()
 		blog.push("restore\n\nRestore-Volume: shop/data@" + backup)
@@ -223,6 +226,45 @@ func TestP13FollowedRepositoryCannotActOnData(t *testing.T) {
 
 		c.commit("restore\n\nRestore-Volume: shop/data@" + backup)
 		c.expectOutput("wait --commit "+c.git.head.String(), "restored", "in the cluster's repository", "✓")
+	})
+}
+
+func TestP13FollowedRepositoryRestoresItsVolumeWithARevert(t *testing.T) {
+	aloneOnFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, wiki *followedApp) {
+		const withVolume = "  db: {image: app:1, restart: always, volumes: [data:/data]}\nvolumes: {data: {}}\n"
+		key := state.Key{Namespace: "blog", Name: "data"}
+		rows := func() string {
+			return filepath.Join(c.nodes["n1"].volumes, volumes.LastVolume(c.view(), key).Name, "rows")
+		}
+		blog.files["compose.yaml"] = []byte(followedProject + withVolume)
+		blog.wantRunning(blog.push("add a database"))
+		c.enableBackups()
+		backup, _ := volumes.NewestBackup(c.view(), key)
+		blog.files["compose.yaml"] = []byte(strings.Replace(followedProject, "app:1", "app:2", 1) + withVolume)
+		blog.wantRunning(blog.push("migrate"))
+		must(t, os.WriteFile(rows(), []byte("damaged"), 0o600))
+
+		blog.push("typo\n\nRestore-Volume: blog/data@0123abcd")
+		wiki.release("echo compiled")
+		c.release(noFault)
+		c.awaitPhase(object.RevisionConverged)
+		if head := blog.awaitPhase(object.RevisionFailed); !strings.Contains(head.Status.Message, "0123abcd") {
+			t.Errorf("the verdict does not name the missing backup: %s", head.Status.Message)
+		}
+
+		blog.enterClone()
+		line := "Restore-Volume: blog/data@" + backup.ID + " (cluster lives@main)"
+		c.expectOutput("backup restore blog/data@"+backup.ID, "on the branch main", line)
+		blog.files["compose.yaml"] = []byte(followedProject + withVolume)
+		commit := blog.push("revert\n\n" + line)
+		c.expectOutput("wait --commit "+commit, "restored blog/data", "in the repository of blog", "✓")
+		if got, _ := os.ReadFile(rows()); string(got) != "1" {
+			t.Errorf("the volume has %q", got)
+		}
+
+		blog.commit(blog.files, "restore\n\n"+line)
+		blog.wantRunning(blog.push("later"))
+		c.expectOutput("status", "was never the active one")
 	})
 }
 
