@@ -61,15 +61,32 @@ func (a *applier) storeCommit(ctx context.Context, c loadedCommit) (syncResult, 
 // applyCommit applies all of a commit, or only records in its Revision why it is rejected or held.
 func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syncResult {
 	requireCluster(tx)
-	if a.wasRolledBack(tx, c) {
+	if skipped := a.wasRolledBack(tx, c); skipped || a.staysActive(tx, c) {
 		a.recordHead(tx, tables.Cluster(tx), c.head, tables.LastGoodRevision(tx))
-		return syncResult{skipped: true}
+		if !skipped {
+			state.Edit(tx, state.Key{Name: tables.LastGoodRevision(tx)}, c.storeViolations)
+		}
+		return syncResult{skipped: skipped}
 	}
-	if a.staysActive(tx, c) {
-		a.recordHead(tx, tables.Cluster(tx), c.head, tables.LastGoodRevision(tx))
-		state.Edit(tx, state.Key{Name: tables.LastGoodRevision(tx)}, c.storeViolations)
-		return syncResult{}
+	p, result := a.planCommit(tx, &c)
+	switch {
+	case len(result.problems) > 0:
+		a.recordRejected(tx, c, result.problems, now)
+	case result.repeats != nil:
+		a.recordRepeated(tx, c, result.repeats, now)
+	case result.hold != nil:
+		deletes, _ := allowedDeletes(tx, c)
+		a.recordHeld(tx, c, p, result.hold, now)
+		storeInputs(tx, c.downloads, now)
+		result.effect = a.recordPlan(tx, c, p, deletes)
+	case a.admit(tx, &c, p, &result, now):
+		a.activate(tx, c, p, &result, now)
 	}
+	return result
+}
+
+// planCommit returns the plan of a commit, and the first reason why the commit must not be activated, if any.
+func (a *applier) planCommit(tx *state.Txn, c *loadedCommit) (*plan.Plan, syncResult) {
 	c.notes = append(plan.MessageNotes(c.message), c.notes...) // A Revision keeps only the first notes.
 	var p plan.Plan
 	result := syncResult{problems: c.problems}
@@ -80,40 +97,29 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	if len(result.problems) == 0 {
 		p.SetIntent(tx, c.intent)
 		c.notes = append(p.IntentNotes(), c.notes...)
-		result.problems = a.requestTransfers(tx, &c, &p)
+		result.problems = a.requestTransfers(tx, c, &p)
 	}
-	result.transfers = p.TransferTrailers()
-	result.notes = c.notes
-	if len(result.problems) > 0 {
-		a.recordRejected(tx, c, result.problems, now)
-		return result
+	result.transfers, result.notes = p.TransferTrailers(), c.notes
+	isValid := len(result.problems) == 0
+	if isValid && len(result.transfers) == 0 { // its message may hold a rescue, which takes effect now or never
+		result.repeats = repeatedFailure(tx, *c)
 	}
-	if len(result.transfers) == 0 { // its message may hold a rescue, which takes effect now or never
-		result.repeats = repeatedFailure(tx, c)
+	if isValid && result.repeats == nil {
+		result.hold = holdOf(tx, *c, &p)
 	}
-	if result.repeats != nil {
-		a.recordRepeated(tx, c, result.repeats, now)
-		return result
-	}
-	result.hold = holdOf(tx, c, &p)
-	if result.hold != nil {
-		deletes, _ := allowedDeletes(tx, c)
-		a.recordHeld(tx, c, &p, result.hold, now)
-		storeInputs(tx, c.downloads, now)
-		result.effect = a.recordPlan(tx, c, &p, deletes)
-		return result
-	}
-	if !a.admit(tx, &c, &p, &result, now) {
-		return result
-	}
+	return &p, result
+}
+
+// activate writes a plan together with its Revision, and completes result.
+func (a *applier) activate(tx *state.Txn, c loadedCommit, p *plan.Plan, result *syncResult, now time.Time) {
 	if a.submodule != "" {
 		c.message = "" // it has confirmed its own deletions, but may not stop the workloads that a rebuild has found
 	}
 	c.notes = append(uncheckedPasswordNotes(tables.Cluster(tx), c), c.notes...)
 	if a.OnActivate != nil {
-		a.OnActivate(a.store.View(), c.desired, &p)
+		a.OnActivate(a.store.View(), c.desired, p)
 	}
-	plan.Apply(tx, p, c.provenance(), now)
+	plan.Apply(tx, *p, c.provenance(), now)
 	deleted, kept := deleteVolumes(tx, c, now)
 	result.keptClaims = kept
 	c.notes = append(keptClaimNotes(kept), c.notes...)
@@ -124,13 +130,12 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	}
 	recommendClusterID(tables.Cluster(tx), &c)
 	result.notes = c.notes
-	a.recordActive(tx, c, &p, now)
+	a.recordActive(tx, c, p, now)
 	submodules.ForgetRefusals(tx, c.taken)
 	recordClusterKey(tx, c.clusterKey)
 	storeInputs(tx, c.downloads, now)
-	result.effect = a.recordPlan(tx, c, &p, deleted)
+	result.effect = a.recordPlan(tx, c, p, deleted)
 	result.counts = p.Counts // keeping the whole plan would hold it in memory until tx is stored
-	return result
 }
 
 // reportResult logs the outcome of a commit and updates the metrics. since is when its head was first seen.
