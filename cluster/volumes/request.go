@@ -175,7 +175,8 @@ func recordInRevision(
 	}
 	submodule := Requester(tx, task)
 	if old != nil {
-		done.Undo = trailer.ForRepository(tables.Cluster(tx), submodule).Line(trailer.RestoreVolume, done.Volume+"@"+old.Name)
+		scope := trailer.ForRepository(tables.Cluster(tx), submodule)
+		done.Undo = scope.Line(trailer.RestoreVolume, done.Volume+"@"+old.Name)
 	}
 	for _, revision := range slices.Collect(state.List[*object.Revision](tx, "")) {
 		if revision.Spec.Commit == task.Spec.Commit && revision.Spec.Submodule == submodule {

@@ -26,7 +26,8 @@ func (a *followedApp) declared() (variables string) {
 	site, _ := state.Get[*appsv1.Deployment](a.c.view(), state.Key{Namespace: a.name, Name: "site"})
 	for _, v := range site.Spec.Template.Spec.Containers[0].Env {
 		if from := v.ValueFrom; from != nil {
-			secret, _ := state.Get[*corev1.Secret](a.c.view(), state.Key{Namespace: a.name, Name: from.SecretKeyRef.Name})
+			key := state.Key{Namespace: a.name, Name: from.SecretKeyRef.Name}
+			secret, _ := state.Get[*corev1.Secret](a.c.view(), key)
 			v.Value = string(secret.Data[from.SecretKeyRef.Key])
 		}
 		variables += v.Name + "=" + v.Value + " "
@@ -180,7 +181,8 @@ func TestP15BrokenRolloutFailsNoCommitOfTheCluster(t *testing.T) {
 		blog.setSite(`environment: {A: "${A:?}", CRASH: 1s}`)
 		c.setVariables("A=2")
 		c.awaitPhase(object.RevisionConverged)
-		servertest.ExpectTexts(t, "the verdict", blog.awaitRollback(), "also undoes what commit "+c.git.head.String()[:7])
+		undoes := "also undoes what commit " + c.git.head.String()[:7]
+		servertest.ExpectTexts(t, "the verdict", blog.awaitRollback(), undoes)
 		blog.wantRunning(good)
 		blog.wantDeclared("A=1 CRASH=")
 
@@ -198,7 +200,8 @@ func TestP18ProjectReturnsToWhatHasWorkedIfBothCommitsAreUnproven(t *testing.T) 
 		c.setVariables("A=2\nCRASH=1s")
 		time.Sleep(2 * time.Second)
 		blog.setSite(`environment: {A: "${A:?}", B: new, CRASH: "${CRASH:-}"}`)
-		servertest.ExpectTexts(t, "the verdict", blog.awaitRollback(), "also undoes what commit "+c.git.head.String()[:7])
+		undoes := "also undoes what commit " + c.git.head.String()[:7]
+		servertest.ExpectTexts(t, "the verdict", blog.awaitRollback(), undoes)
 		blog.wantRunning(good)
 		blog.wantDeclared("A=1 CRASH=")
 	})

@@ -47,7 +47,11 @@ const (
 	// The first argument of each command is the release, and the second its fault.
 	shopProject = `x-app: &app {build: ., image: shop, command: ['%d', %s], restart: always}
 services:
-  db: {image: app:1, restart: always, volumes: [data:/data], healthcheck: {test: [CMD, check], interval: 1m, start_period: 1m}}
+  db:
+    image: app:1
+    restart: always
+    volumes: [data:/data]
+    healthcheck: {test: [CMD, check], interval: 1m, start_period: 1m}
   migrate: {<<: *app, restart: "no", depends_on: {db: {condition: service_healthy}}}
   web:
     <<: *app
