@@ -88,21 +88,26 @@ func (c *Change) gainedGrants(described *ObjectChange) (gained []privilege.Grant
 }
 
 // previewedData returns a grant if previews begin to start from the data of the project that they are copies of.
-func (c *Change) previewedData() []privilege.Grant {
-	project := projectWithPreviewedData(c.After)
-	if project == "" || project == projectWithPreviewedData(c.Before) {
-		return nil
+func (c *Change) previewedData() (grants []privilege.Grant) {
+	for _, project := range projectsWithPreviewedData(c.After) {
+		if !slices.Contains(projectsWithPreviewedData(c.Before), project) {
+			message := "gives the data of " + project + " to the unreviewed code of each pull request"
+			field := privilege.Path{"spec", "previews", "dataFrom"}
+			grants = append(grants, privilege.Grant{Message: message, Field: field})
+		}
 	}
-	message := "gives the data of " + project + " to the unreviewed code of each pull request"
-	return []privilege.Grant{{Message: message, Field: privilege.Path{"spec", "previews", "dataFrom"}}}
+	return grants
 }
 
-func projectWithPreviewedData(obj object.Object) string {
-	cluster, ok := obj.(*object.Cluster)
-	if !ok || cluster.Spec.Previews == nil || cluster.Spec.Previews.DataFrom != cluster.Spec.Previews.Project {
-		return ""
+func projectsWithPreviewedData(obj object.Object) (projects []string) {
+	if cluster, ok := obj.(*object.Cluster); ok {
+		for _, spec := range cluster.Spec.Previews {
+			if spec.DataFrom == spec.Project {
+				projects = append(projects, spec.Project)
+			}
+		}
 	}
-	return cluster.Spec.Previews.Project
+	return projects
 }
 
 // changedEncryptedField returns a new or changed encrypted field that may affect privileges, or nil.

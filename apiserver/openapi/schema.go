@@ -98,6 +98,9 @@ func (s schemaSet) schemaFor(t reflect.Type) jsonMap {
 	if scalar, ok := scalarSchemas[t]; ok {
 		return maps.Clone(scalar)
 	}
+	if t == reflect.TypeFor[object.PreviewsSpecs]() { // a schema has only one type, and that is the usual one
+		t = t.Elem()
+	}
 	switch t.Kind() {
 	case reflect.Struct:
 		return s.ref(s.add(t))

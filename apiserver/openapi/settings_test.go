@@ -42,6 +42,10 @@ func settingSchema(t reflect.Type, path []string) jsonMap {
 		return settingSchema(t.Elem(), path)
 	case t == reflect.TypeFor[resource.Quantity]():
 		return jsonMap{"type": []string{"string", "number"}}
+	case t == reflect.TypeFor[object.PreviewsSpecs]():
+		schema := settingSchema(t.Elem(), path)
+		schema["type"], schema["items"] = []string{"object", "array"}, settingSchema(t.Elem(), path)
+		return schema
 	case t.Kind() == reflect.Slice:
 		return jsonMap{"type": "array", "items": settingSchema(t.Elem(), path)}
 	case t.Kind() == reflect.Map:
@@ -98,8 +102,11 @@ func TestSettingsSchemaFindsMistakes(t *testing.T) {
 	for spec, isValid := range map[string]bool{
 		"{backups: {repository: /b, keep: {last: 3}}, evictAfter: 5m}": true,
 		"{nodePools: [{name: a, max: 2, capacity: {cpu: 2}}]}":         true,
-		"{backup: {}}":                         false,
-		"{alerts: {receivers: [{type: fax}]}}": false,
+		"{previews: {project: a}}":                                     true,
+		"{previews: [{project: a}]}":                                   true,
+		"{previews: [{projekt: a}]}":                                   false,
+		"{backup: {}}":                                                 false,
+		"{alerts: {receivers: [{type: fax}]}}":                         false,
 	} {
 		var document any
 		if err := yaml.Unmarshal([]byte("{kind: Cluster, spec: "+spec+"}"), &document); err != nil {

@@ -175,7 +175,8 @@ func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace)
 		}
 		entries := in.neededVariables(ctx, p.Draft, in.siblingEnvFiles(p)...)
 		in.describeEnvFile(p, file, entries)
-		if previews := in.cluster().Spec.Previews; previews != nil && previews.EnvFile == p.entry.EnvFile {
+		usesFile := func(previews object.PreviewsSpec) bool { return previews.EnvFile == p.entry.EnvFile }
+		if slices.ContainsFunc(in.cluster().Spec.Previews, usesFile) {
 			in.proposals = append(in.proposals, previewVariablesStep+output.ShellWord(file))
 		}
 		if err := in.ensureKey(w); err != nil {
@@ -195,13 +196,15 @@ func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace)
 	return createdAny, nil
 }
 
-// environments returns the projects, and the one that has previews once more, with the previews' envFile.
+// environments returns the projects, and those that have previews once more, with the previews' envFile.
 func (in *initializer) environments() []deployedProject {
-	all, previews := slices.Clone(in.projects), in.cluster().Spec.Previews
-	for _, p := range in.projects {
-		if previews != nil && composeview.ObjectName(p.Name) == previews.Project {
-			p.entry.EnvFile = previews.EnvFile
-			all = append(all, p)
+	all := slices.Clone(in.projects)
+	for _, previews := range in.cluster().Spec.Previews {
+		for _, p := range in.projects {
+			if composeview.ObjectName(p.Name) == previews.Project {
+				p.entry.EnvFile = previews.EnvFile
+				all = append(all, p)
+			}
 		}
 	}
 	return all

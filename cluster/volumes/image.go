@@ -41,7 +41,7 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 	}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
 	if object.IsPreview(claim) {
-		limits := tables.Cluster(r).Spec.Previews.WithDefaults()
+		limits := tables.Cluster(r).Spec.Previews.Of(claim.Namespace).WithDefaults()
 		claim.Annotations = nil
 		claim.Spec.Resources.Requests[corev1.ResourceStorage] = *limits.VolumeSize
 	}

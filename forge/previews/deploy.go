@@ -60,11 +60,15 @@ type template struct {
 	digest   string // of the exported fields
 }
 
-// readTemplate sets r.template.
-func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
+func (r *runner) templateOf(p *object.Preview) *template {
+	return r.templates[object.PreviewedProject(p.Namespace)]
+}
+
+// readTemplate brings a project's entry of r.templates up to date.
+func (r *runner) readTemplate(ctx context.Context, view state.Reader, spec object.PreviewsSpec) error {
 	active, cluster := tables.LatestRevision(view), &tables.Cluster(view).Spec
-	t := &template{Spec: cluster.Previews.WithDefaults(), HTTPS: hasCertificate(view), revision: active.Name}
-	if r.template != nil && r.template.revision == t.revision && r.template.HTTPS == t.HTTPS {
+	t := &template{Spec: spec, HTTPS: hasCertificate(view), revision: active.Name}
+	if known := r.templates[spec.Project]; known != nil && known.revision == t.revision && known.HTTPS == t.HTTPS {
 		return nil
 	}
 	trees := r.Git.OpenTrees(view)
@@ -78,13 +82,13 @@ func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
 		const text = "spec.previews.project names no Compose project that is deployed"
 		t.Template = &preview.Template{Problems: []object.Problem{{Path: source.ClusterFile, Message: text}}}
 	} else {
-		t.Template, err = preview.ReadTemplate(ctx, tree, cluster, main, active.Spec.Pin(t.Spec.Project).Path)
+		t.Template, err = preview.ReadTemplate(ctx, tree, cluster, spec, main, active.Spec.Pin(spec.Project).Path)
 	}
 	if err != nil {
 		return err
 	}
 	t.base, t.digest = active.Spec.CommitOf(t.Spec.Project), t.identify()
-	r.template = t
+	r.templates[spec.Project] = t
 	return nil
 }
 
@@ -116,7 +120,8 @@ func hasCertificate(r state.Reader) bool {
 // loader refuses such a preview, but a refusal leaves the previous commit running.
 func (r *runner) protectData(ctx context.Context, p *object.Preview) error {
 	isReachable := p.Deployed != nil && p.Deployed.URL != ""
-	setsPassword := source.SetsPreviewPassword(r.template.Contents[r.template.EnvFile])
+	t := r.templateOf(p)
+	setsPassword := source.SetsPreviewPassword(t.Contents[t.EnvFile])
 	if !isReachable || setsPassword || !hasCopiedData(r.store.View(), p.Namespace) {
 		return nil
 	}
@@ -140,7 +145,7 @@ func hasCopiedData(r state.Reader, namespace string) bool {
 
 // update deploys a pull request's newest commit, unless that has been tried with the current settings.
 func (r *runner) update(ctx context.Context, p *object.Preview) error {
-	inputs := object.RevisionName("", p.Head) + "-" + r.template.digest
+	inputs := object.RevisionName("", p.Head) + "-" + r.templateOf(p).digest
 	if p.Inputs == inputs {
 		return nil
 	}
@@ -150,7 +155,7 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 			p.Message = rest.Truncate(message, maxMessageLen)
 		})
 	}
-	if why := whyWaiting(r.store.View(), p, &r.template.Spec); why != "" {
+	if why := whyWaiting(r.store.View(), p, &r.templateOf(p).Spec); why != "" {
 		return record(object.PreviewWaiting, "", why)
 	}
 	err := r.deploy(ctx, p, inputs)
@@ -168,7 +173,7 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 func whyWaiting(r state.Reader, p *object.Preview, spec *object.PreviewsSpec) string {
 	running := 0
 	for _, other := range tables.Cluster(r).Status.Previews {
-		if other.Deployed != nil {
+		if other.Deployed != nil && object.PreviewedProject(other.Namespace) == spec.Project {
 			running++
 		}
 	}
@@ -207,8 +212,8 @@ func (r *runner) deploy(ctx context.Context, p *object.Preview, inputs string) (
 			err = refusal("it hit a bug in Mainstay: see the leader's log")
 		}
 	}()
-	t := r.template
-	tree, author, err := r.repository.merge(ctx, p, t.base)
+	t := r.templateOf(p)
+	tree, author, err := r.repositories[p.Submodule].merge(ctx, p, t.base)
 	if err != nil {
 		return err
 	}
@@ -219,7 +224,7 @@ func (r *runner) deploy(ctx context.Context, p *object.Preview, inputs string) (
 		Instance:     cmp.Or(p.Instance, strconv.FormatInt(time.Now().Unix(), 36)),
 		Restored:     restoredClaims(r.store.View(), p.Namespace, t.Spec.DataFrom),
 	}
-	desired, err := r.load(ctx, p.Namespace, tree, settings)
+	desired, err := t.load(ctx, r.Loader, p.Namespace, tree, settings)
 	if err != nil {
 		return err
 	}
@@ -244,12 +249,12 @@ func (r *runner) deploy(ctx context.Context, p *object.Preview, inputs string) (
 	return err
 }
 
-func (r *runner) load(
-	ctx context.Context, namespace string, tree load.Tree, settings source.Preview,
+func (t *template) load(
+	ctx context.Context, loader *load.Loader, namespace string, tree load.Tree, settings source.Preview,
 ) ([]plan.Desired, error) {
 	limited, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	set, problems, err := r.template.Load(limited, r.Loader, namespace, tree, settings)
+	set, problems, err := t.Load(limited, loader, namespace, tree, settings)
 	switch {
 	case limited.Err() != nil && ctx.Err() == nil:
 		return nil, refusal(fmt.Sprint("loading it took longer than ", loadTimeout))
@@ -260,7 +265,7 @@ func (r *runner) load(
 	}
 	desired := slices.DeleteFunc(gitsync.Desired(set), func(d plan.Desired) bool { return d.Kind.Singleton })
 	for i := range desired {
-		desired[i].Path = r.template.RepositoryPath(namespace, desired[i].Path)
+		desired[i].Path = t.RepositoryPath(namespace, desired[i].Path)
 	}
 	return desired, nil
 }

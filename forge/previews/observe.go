@@ -151,7 +151,7 @@ func withoutSecrets(r state.Reader, namespace, text string) string {
 			}
 		}
 	}
-	host := namespace + "." + tables.Cluster(r).Spec.Previews.WithDefaults().Domain
+	host := namespace + "." + tables.Cluster(r).Spec.Previews.Of(namespace).WithDefaults().Domain
 	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
 	for _, value := range values {
 		if len(value) >= minSecretLen && !strings.Contains(host, value) {

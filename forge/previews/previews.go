@@ -1,4 +1,4 @@
-// Package previews runs a copy of one Compose project for each open pull request. gitsync/DESIGN.md says what keeps
+// Package previews runs copies of Compose projects for each open pull request. gitsync/DESIGN.md says what keeps
 // these from harming production. Start at Run.
 package previews
 
@@ -41,17 +41,21 @@ type Config struct {
 
 type runner struct {
 	Config
-	store      *state.Store
-	repository *repository // nil while there are no settings
-	template   *template   // nil until it is needed
-	posted     map[string]postedStatus
-	lastError  string
+	store        *state.Store
+	repositories map[string]*repository // by submodule; "" is the cluster's
+	templates    map[string]*template   // by project
+	posted       map[string]postedStatus
+	lastError    string
 }
 
 // Run creates, updates and removes previews until ctx is done, and returns the cause. Only the leader runs it.
 func Run(ctx context.Context, c Config, store *state.Store) error {
-	r := &runner{Config: c, store: store}
-	defer func() { r.repository.close() }()
+	r := &runner{Config: c, store: store, repositories: map[string]*repository{}, templates: map[string]*template{}}
+	defer func() {
+		for _, repository := range r.repositories {
+			repository.close()
+		}
+	}()
 	for {
 		if err := store.Await(ctx, r.hasWork); err != nil {
 			return err
@@ -81,7 +85,7 @@ func (c Config) hasWork(view state.Reader) bool {
 	if cluster == nil || cluster.Status.Revision == "" || object.IsRecovering(cluster) {
 		return false
 	}
-	return c.IsAllowed && cluster.Spec.Previews != nil || len(cluster.Status.Previews) > 0
+	return c.IsAllowed && len(cluster.Spec.Previews) > 0 || len(cluster.Status.Previews) > 0
 }
 
 // report logs each error once.

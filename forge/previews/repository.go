@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
-// repository is the one whose pull requests get previews.
+// repository is one whose pull requests get previews.
 type repository struct {
 	git   gitsync.Config
 	pulls *gitsync.Pulls
@@ -31,20 +31,19 @@ func (r *repository) close() {
 	}
 }
 
-// openRepository sets r.repository.
-func (r *runner) openRepository(submodule string) error {
-	git := r.Git.ForPreviews(r.store.View(), submodule)
-	if r.repository != nil && r.repository.git.CacheDir == git.CacheDir {
-		r.repository.git = git
-		return nil
+func (r *runner) openRepository(submodule string) (*repository, error) {
+	git, known := r.Git.ForPreviews(r.store.View(), submodule), r.repositories[submodule]
+	if known != nil && known.git.CacheDir == git.CacheDir {
+		known.git = git
+		return known, nil
 	}
 	pulls, err := gitsync.OpenPulls(git)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.repository.close()
-	r.repository = &repository{git: git, pulls: pulls}
-	return nil
+	known.close()
+	r.repositories[submodule] = &repository{git: git, pulls: pulls}
+	return r.repositories[submodule], nil
 }
 
 // openPull is an open pull request from the repository itself into its followed branch.

@@ -18,10 +18,15 @@ type postedStatus struct {
 // postStatuses sets the commit statuses that have changed. A removal changes only a pending one.
 func (r *runner) postStatuses(ctx context.Context) (err error) {
 	cluster, before := tables.Cluster(r.store.View()), r.posted
+	specs := r.specsBySubmodule(r.store.View())
 	r.posted = map[string]postedStatus{}
 	for _, p := range cluster.Status.Previews {
 		next := postedStatus{p.Head, statusOf(&p)}
 		next.status.Context = forge.StatusContext(cluster.Name, p.Submodule) + "/preview"
+		project, siblings := object.PreviewedProject(p.Namespace), specs[p.Submodule]
+		if len(siblings) > 0 && siblings[0].Project != project { // the first keeps its name, which may be required
+			next.status.Context += "/" + project
+		}
 		switch {
 		case isOver(&p) && before[p.Namespace].status.State != forge.Pending: // its commit may have been merged
 		case next == before[p.Namespace]:

@@ -22,58 +22,86 @@ import (
 const (
 	// lifetime is how long a preview lasts without a push.
 	lifetime = 7 * 24 * time.Hour
-	// maxRecords limits the pull requests that the Cluster's status lists, including those that have no preview.
+	// maxRecords limits the pull requests that the Cluster's status lists for a project, even those without a preview.
 	maxRecords = 2 * object.MaxPreviews
 )
 
-// sync makes the previews match the open pull requests. After an error of the Git host, it changes nothing.
+// sync makes the previews match the open pull requests. After an error of the Git host, the previews of that repository
+// stay as they are.
 func (r *runner) sync(ctx context.Context) error {
 	r.Git.Watchdog.Begin(r.work())
-	if err := r.poll(ctx); err != nil {
-		r.Git.Watchdog.Report(r.work(), err)
-		return err
-	}
-	defer r.Git.Watchdog.Report(r.work(), nil) // the error of one preview is shown on its pull request
-	var errs []error
-	for _, p := range r.all() {
-		if !isOver(&p) {
-			errs = append(errs, r.protectData(ctx, &p), r.update(ctx, &p))
+	var pollErr, updateErr error
+	view := r.store.View()
+	specs := r.specsBySubmodule(view)
+	for _, submodule := range slices.Sorted(maps.Keys(specs)) {
+		if err := r.poll(ctx, view, wanted{specs: specs[submodule], submodule: submodule}); err != nil {
+			pollErr = errors.Join(pollErr, err)
+			continue
+		}
+		for _, p := range r.recordsOf(submodule) {
+			if !isOver(&p) {
+				updateErr = errors.Join(updateErr, r.protectData(ctx, &p), r.update(ctx, &p))
+			}
 		}
 	}
-	return errors.Join(errs...)
+	r.Git.Watchdog.Report(r.work(), pollErr) // the error of one preview is shown on its pull request
+	return errors.Join(pollErr, updateErr)
 }
 
-// poll tracks the open pull requests. If there are any, it also reads the template.
-func (r *runner) poll(ctx context.Context) error {
-	view := r.store.View()
-	declared := tables.Cluster(view).Spec.Previews
-	want := wanted{spec: declared.WithDefaults()}
-	if !r.IsAllowed || declared == nil {
+// specsBySubmodule groups spec.previews by repository. A repository that has only previews to remove has no entries.
+func (r *runner) specsBySubmodule(view state.Reader) map[string]object.PreviewsSpecs {
+	cluster, specs := tables.Cluster(view), map[string]object.PreviewsSpecs{}
+	for _, p := range cluster.Status.Previews {
+		specs[p.Submodule] = nil
+	}
+	if !r.IsAllowed {
+		return specs
+	}
+	for _, spec := range cluster.Spec.Previews {
+		submodule := ""
+		if tables.LatestRevision(view).Spec.Pin(spec.Project).Commit != "" {
+			submodule = spec.Project
+		}
+		specs[submodule] = append(specs[submodule], spec.WithDefaults())
+	}
+	return specs
+}
+
+func (r *runner) recordsOf(submodule string) []object.Preview {
+	return slices.DeleteFunc(slices.Clone(r.all()), func(p object.Preview) bool { return p.Submodule != submodule })
+}
+
+// poll tracks the open pull requests of one repository. If there are any, it also reads the templates.
+func (r *runner) poll(ctx context.Context, view state.Reader, want wanted) error {
+	if len(want.specs) == 0 {
 		return r.track(ctx, want)
 	}
-	if tables.LatestRevision(view).Spec.Pin(declared.Project).Commit != "" {
-		want.submodule = declared.Project
-	}
 	host, err := r.Forge(want.submodule)
-	if err := cmp.Or(err, r.openRepository(want.submodule)); err != nil {
+	if err != nil {
 		return err
 	}
-	if want.open, err = r.repository.list(ctx, host, r.all()); err != nil {
+	repository, err := r.openRepository(want.submodule)
+	if err != nil {
 		return err
 	}
-	before := r.all()
+	before := r.recordsOf(want.submodule)
+	if want.open, err = repository.list(ctx, host, before); err != nil {
+		return err
+	}
 	if err := r.track(ctx, want); err != nil {
 		return err
 	}
 	for _, p := range before {
-		if _, isOpen := want.open[p.Pull]; !isOpen && p.Submodule == want.submodule {
+		if _, isOpen := want.open[p.Pull]; !isOpen {
 			r.sayRemoved(ctx, host, p.Pull)
 		}
 	}
-	if len(want.open) == 0 {
-		return nil
+	for _, spec := range want.specs {
+		if len(want.open) > 0 {
+			err = errors.Join(err, r.readTemplate(ctx, view, spec))
+		}
 	}
-	return r.readTemplate(ctx, view)
+	return err
 }
 
 // sayRemoved updates the comment of a closed pull request. Each poll repeats that until the preview's record is gone.
@@ -122,9 +150,9 @@ func isEmpty(r state.Reader, namespace string) bool {
 	return !tables.HasNamespace(r, namespace)
 }
 
-// wanted is what the settings and the Git host ask for.
+// wanted is what the settings and the Git host ask for in one repository.
 type wanted struct {
-	spec      object.PreviewsSpec
+	specs     object.PreviewsSpecs
 	submodule string
 	open      map[int]openPull
 }
@@ -132,17 +160,24 @@ type wanted struct {
 // records updates the records, and adds the missing ones. The newest pull request comes first.
 func (w wanted) records(all []object.Preview, now time.Time) []object.Preview {
 	for _, number := range slices.Backward(slices.Sorted(maps.Keys(w.open))) {
-		namespace := w.spec.Namespace(number)
-		isKnown := slices.ContainsFunc(all, func(p object.Preview) bool { return p.Namespace == namespace })
-		if !isKnown && w.open[number].head != "" {
-			all = append(all, object.Preview{Namespace: namespace, Submodule: w.submodule, Pull: number})
+		for _, spec := range w.specs {
+			namespace := spec.Namespace(number)
+			isKnown := slices.ContainsFunc(all, func(p object.Preview) bool { return p.Namespace == namespace })
+			if !isKnown && w.open[number].head != "" {
+				all = append(all, object.Preview{Namespace: namespace, Submodule: w.submodule, Pull: number})
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b object.Preview) int { return cmp.Compare(b.Pull, a.Pull) })
 	var kept []object.Preview
+	counts := map[string]int{}
 	for _, p := range all {
-		if len(kept) < maxRecords || p.Instance != "" {
+		project := object.PreviewedProject(p.Namespace)
+		counts[project]++
+		if p.Submodule == w.submodule {
 			w.advance(&p, now)
+		}
+		if counts[project] <= maxRecords || p.Instance != "" {
 			kept = append(kept, p)
 		}
 	}
@@ -151,9 +186,8 @@ func (w wanted) records(all []object.Preview, now time.Time) []object.Preview {
 
 func (w wanted) advance(p *object.Preview, now time.Time) {
 	pull, isOpen := w.open[p.Pull]
-	isOfProject := p.Submodule == w.submodule && p.Namespace == w.spec.Namespace(p.Pull)
 	switch {
-	case !isOpen || !isOfProject || p.Phase == object.PreviewRemoving:
+	case !isOpen || w.specs.Of(p.Namespace) == nil || p.Phase == object.PreviewRemoving:
 		p.Phase, p.Message = object.PreviewRemoving, ""
 	case pull.head != "" && pull.head != p.Head:
 		p.Branch, p.Head = pull.branch, pull.head

@@ -7,6 +7,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
+var shop = object.PreviewsSpecs{{Project: "shop"}}
+
 func TestPreviewExpiresAWeekAfterTheLastPush(t *testing.T) {
 	var all []object.Preview
 	for _, step := range []struct {
@@ -20,7 +22,7 @@ func TestPreviewExpiresAWeekAfterTheLastPush(t *testing.T) {
 		{13, "b", object.PreviewExpired},
 		{20, "c", object.PreviewStarting},
 	} {
-		want := wanted{open: map[int]openPull{7: {"feature", step.head}}}
+		want := wanted{specs: shop, open: map[int]openPull{7: {"feature", step.head}}}
 		all = want.records(all, time.Date(2027, 1, step.day, 0, 0, 0, 0, time.UTC))
 		if len(all) != 1 || all[0].Phase != step.want {
 			t.Errorf("day %d: got %+v, want %s", step.day, all, step.want)
@@ -29,11 +31,11 @@ func TestPreviewExpiresAWeekAfterTheLastPush(t *testing.T) {
 }
 
 func TestManyPullRequestsDisplaceNoPreview(t *testing.T) {
-	want := wanted{open: map[int]openPull{}}
+	want := wanted{specs: shop, open: map[int]openPull{}}
 	for number := range 3 * maxRecords {
 		want.open[number] = openPull{"feature", "a"}
 	}
-	all := want.records([]object.Preview{{Namespace: want.spec.Namespace(1), Pull: 1, Instance: "x"}}, time.Now())
+	all := want.records([]object.Preview{{Namespace: "shop-pr-1", Pull: 1, Instance: "x"}}, time.Now())
 	if len(all) != maxRecords+1 || all[maxRecords].Instance != "x" {
 		t.Errorf("got %d records, and the last is %+v", len(all), all[len(all)-1])
 	}

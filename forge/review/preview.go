@@ -18,40 +18,43 @@ import (
 
 // patternsOf returns the refs to review. The link to a preview is in the plan's comment, so previews imply plans.
 func patternsOf(cluster *object.Cluster) []string {
-	if len(cluster.Spec.PullRequests) == 0 && cluster.Spec.Previews != nil {
+	if len(cluster.Spec.PullRequests) == 0 && len(cluster.Spec.Previews) > 0 {
 		return []string{"refs/pull/*/head", "refs/merge-requests/*/head", "refs/pull-requests/*/from"}
 	}
 	return cluster.Spec.PullRequests
 }
 
-// previewOf returns the preview of a pull request's commit, or nil.
-func previewOf(cluster *object.Cluster, submodule string, number int, commit plumbing.Hash) *object.Preview {
+// previewsOf returns the previews of a pull request's commit.
+func previewsOf(cluster *object.Cluster, submodule string, number int, commit plumbing.Hash) (all []object.Preview) {
 	for _, p := range cluster.Status.Previews {
 		if p.Submodule == submodule && p.Pull == number && p.Head == commit.String() {
-			return &p
+			all = append(all, p)
 		}
 	}
-	return nil
+	return all
 }
 
-// previewDigest changes with what the comment says about a preview, which may be nil.
-func previewDigest(p *object.Preview) string {
-	if p == nil {
-		return ""
+// previewDigest changes with what the comment says about some previews.
+func previewDigest(all []object.Preview) (digest string) {
+	for _, p := range all {
+		digest += fmt.Sprintf(" %.4x", sha256.Sum256([]byte(strings.Join(previewLines(&p, nil), "\n"))))
 	}
-	return fmt.Sprintf(" %.4x", sha256.Sum256([]byte(strings.Join(previewLines(p, nil), "\n"))))
+	return digest
 }
 
-// describePreview returns the comment's lines about the preview of a task.
-func (r *reviewer) describePreview(t task) []string {
+// describePreview returns the comment's lines about the previews of a task.
+func (r *reviewer) describePreview(t task) (lines []string) {
 	view := r.store.View()
-	if t.isFromFork() && tables.Cluster(view).Spec.Previews != nil {
+	if t.isFromFork() && len(tables.Cluster(view).Spec.Previews) > 0 {
 		return []string{"", "**No preview:** the cluster never runs the code of a fork."}
 	}
-	if t.preview == nil {
-		return nil
+	for _, p := range t.previews {
+		if len(t.previews) > 1 {
+			lines = append(lines, "", "Project "+codeSpan(object.PreviewedProject(p.Namespace))+":")
+		}
+		lines = append(lines, previewLines(&p, previews.LogOf(view, &p))...)
 	}
-	return previewLines(t.preview, previews.LogOf(view, t.preview))
+	return lines
 }
 
 var previewTitles = map[object.PreviewPhase]string{
@@ -70,12 +73,8 @@ var previewSection = regexp.MustCompile(`(?m)^\*\*(?:` + strings.Join(slices.Sor
 
 // WithoutPreview returns the comment for a pull request that has been closed. The plan stays as a record.
 func WithoutPreview(comment string) string {
-	at := previewSection.FindStringIndex(comment)
-	if at == nil {
-		return comment
-	}
 	title := "**" + previewTitles[object.PreviewExpired] + "**, because this pull request is closed."
-	return comment[:at[0]] + title + comment[at[1]:]
+	return previewSection.ReplaceAllLiteralString(comment, title)
 }
 
 func previewLines(p *object.Preview, log []string) []string {

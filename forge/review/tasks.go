@@ -40,9 +40,9 @@ type task struct {
 	reviewedBefore bool // the ref's commit has been reviewed before
 	// sharing are the open pull requests into the branch that have the ref's commit. A commit has only one status, so
 	// its verdict must hold for all of them.
-	sharing []forge.Pull
-	queue   mergeQueue
-	preview *object.Preview // nil if it has none
+	sharing  []forge.Pull
+	queue    mergeQueue
+	previews []object.Preview
 }
 
 func (t task) isMergeGroup() bool { return slices.Contains(t.queue, t.Pull) }
@@ -96,8 +96,8 @@ func (reviewed reviewedHeads) dueTasks(
 		switch {
 		case pull.Target == inputs.branch:
 			t.head = inputs.record(ref.Commit, pull.Number, pullMentions(t.sharing, pull.Number))
-			t.preview = previewOf(cluster, inputs.submodule, pull.Number, ref.Commit)
-			t.head += previewDigest(t.preview)
+			t.previews = previewsOf(cluster, inputs.submodule, pull.Number, ref.Commit)
+			t.head += previewDigest(t.previews)
 			if pull.Pipeline != 0 {
 				t.head += fmt.Sprint(" ", pull.Pipeline)
 			}

@@ -47,8 +47,8 @@ type ClusterSpec struct {
 	Checks []string `json:"checks,omitempty"`
 	// Follow names the submodules, relative to --path, that are deployed from the head of their branch.
 	Follow []string `json:"follow,omitempty"`
-	// Previews runs a copy of a Compose project for each pull request.
-	Previews *PreviewsSpec `json:"previews,omitempty"`
+	// Previews runs a copy of some Compose projects for each pull request.
+	Previews PreviewsSpecs `json:"previews,omitempty"`
 	// HoldDeletions says whether a commit that would delete many objects is held until a user confirms it. The
 	// default is in ClusterStatus.
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
@@ -255,9 +255,10 @@ func clusterRequiredLevel(obj Object) int {
 		level  int // the highest first
 		isUsed bool
 	}{
+		{PreviewsListLevel, len(spec.Previews) > 1},
 		{ChecksLevel, spec.Checks != nil},
 		{FollowLevel, spec.Follow != nil},
-		{PreviewsLevel, spec.Previews != nil},
+		{PreviewsLevel, len(spec.Previews) > 0},
 		{EnvironmentsLevel, usesEnvironments(spec.Compose) || spec.Runs != nil},
 		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},

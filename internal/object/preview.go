@@ -1,8 +1,11 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -11,6 +14,9 @@ import (
 
 // PreviewsLevel added spec.previews of the Cluster.
 const PreviewsLevel = 9
+
+// PreviewsListLevel allowed several entries in spec.previews.
+const PreviewsListLevel = 10
 
 // PreviewLabel marks the objects and the Pods of a preview. Its value is Preview.Instance.
 const PreviewLabel = "mainstay.dev/preview"
@@ -23,6 +29,57 @@ const MaxPreviews = 50
 
 // IsPreview reports whether an object has the PreviewLabel.
 func IsPreview(obj metav1.Object) bool { return obj.GetLabels()[PreviewLabel] != "" }
+
+// PreviewsSpecs has the settings of each project with previews. In JSON, a single entry is not put in a list.
+type PreviewsSpecs []PreviewsSpec
+
+// MarshalJSON implements json.Marshaler.
+func (all PreviewsSpecs) MarshalJSON() ([]byte, error) {
+	if len(all) == 1 {
+		return json.Marshal(all[0])
+	}
+	return json.Marshal([]PreviewsSpec(all))
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (all *PreviewsSpecs) UnmarshalJSON(text []byte) error {
+	*all = nil
+	if bytes.HasPrefix(text, []byte("{")) {
+		text = fmt.Appendf(nil, "[%s]", text)
+	}
+	return json.Unmarshal(text, (*[]PreviewsSpec)(all))
+}
+
+// Field returns the path of an entry in the Cluster.
+func (all PreviewsSpecs) Field(i int) string {
+	if len(all) == 1 {
+		return "spec.previews"
+	}
+	return fmt.Sprintf("spec.previews[%d]", i)
+}
+
+// Of returns the entry for the namespace of a preview, or nil.
+func (all PreviewsSpecs) Of(namespace string) *PreviewsSpec {
+	for i := range all {
+		if all[i].Project == PreviewedProject(namespace) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// HasHost reports whether a host name is reserved for previews.
+func (all PreviewsSpecs) HasHost(host string) bool {
+	return slices.ContainsFunc(all, func(s PreviewsSpec) bool { return s.HasHost(host) })
+}
+
+// previewInfix separates the project from the number of the pull request in a preview's namespace.
+const previewInfix = "-pr-"
+
+// PreviewedProject returns the project that the preview in a namespace is a copy of.
+func PreviewedProject(namespace string) string {
+	return namespace[:max(0, strings.LastIndex(namespace, previewInfix))]
+}
 
 // PreviewsSpec asks for a running copy of a Compose project for each pull request.
 type PreviewsSpec struct {
@@ -46,16 +103,16 @@ func (s *PreviewsSpec) WithDefaults() PreviewsSpec {
 	return spec
 }
 
-// Prefix begins the namespaces and the host names of all previews.
-func (s *PreviewsSpec) Prefix() string { return s.Project + "-pr-" }
+// Prefix begins the namespaces and the host names of the project's previews.
+func (s *PreviewsSpec) Prefix() string { return s.Project + previewInfix }
 
 // Namespace returns the namespace of a pull request's preview.
 func (s *PreviewsSpec) Namespace(pull int) string { return fmt.Sprint(s.Prefix(), pull) }
 
-// HasHost reports whether a host name is reserved for previews. s may be nil.
+// HasHost reports whether a host name is reserved for the project's previews.
 func (s *PreviewsSpec) HasHost(host string) bool {
 	label, domain, _ := strings.Cut(host, ".")
-	return s != nil && domain == s.Domain && strings.HasPrefix(label, s.Prefix())
+	return domain == s.Domain && strings.HasPrefix(label, s.Prefix())
 }
 
 // PreviewPhase is the state of the newest commit of a pull request.

@@ -17,22 +17,25 @@ import (
 func Previews(whyNot string) Check {
 	return func(c *manifest.Compilation) {
 		checkPreviewLabel(c)
-		spec := c.Settings.Previews
-		if spec == nil {
+		all := c.Settings.Previews
+		if len(all) == 0 {
 			return
 		}
 		if whyNot != "" {
 			c.Note(c.Cluster.FieldProblem(object.CodeNoEffect, "spec.previews", "has no effect: %s", whyNot))
 		}
-		noteMissingProject(c, "spec.previews.project", spec.Project)
-		noteMissingProject(c, "spec.previews.dataFrom", spec.DataFrom)
-		if spec.DataFrom == spec.Project {
-			const text = "gives the data of %s itself to the unreviewed code of each pull request: " +
-				"name a staging project instead"
-			c.Note(c.Cluster.FieldProblem(object.CodeSuspiciousValue, "spec.previews.dataFrom", text, spec.Project))
-		}
 		reserveWebPorts(c, "previews")
-		reservePreviewNames(c, spec)
+		for i, spec := range all {
+			dataFrom := all.Field(i) + ".dataFrom"
+			noteMissingProject(c, all.Field(i)+".project", spec.Project)
+			noteMissingProject(c, dataFrom, spec.DataFrom)
+			if spec.DataFrom == spec.Project {
+				const text = "gives the data of %s itself to the unreviewed code of each pull request: " +
+					"name a staging project instead"
+				c.Note(c.Cluster.FieldProblem(object.CodeSuspiciousValue, dataFrom, text, spec.Project))
+			}
+			reservePreviewNames(c, &spec)
+		}
 	}
 }
 

@@ -36,14 +36,14 @@ func loadPreviewWith(t *testing.T, keys, variables string, settings source.Previ
 		"prod.env":      loadtest.Encrypt(t, key, "prod.env", ".*", "PASSWORD=of-production\n"),
 		"manifest.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: of-production}\n",
 	}
-	cluster := &object.ClusterSpec{Previews: &object.PreviewsSpec{Project: "shop", EnvFile: "preview.env"}}
-	template, err := preview.ReadTemplate(t.Context(), treeOf(branch), cluster, "compose.yaml", "")
+	cluster := &object.ClusterSpec{Previews: object.PreviewsSpecs{{Project: "shop", EnvFile: "preview.env"}}}
+	template, err := preview.ReadTemplate(t.Context(), treeOf(branch), cluster, cluster.Previews[0], "compose.yaml", "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	settings.Host, settings.Instance = "shop-pr-7.example.org", "a"
 	settings.HTTPS, cluster.Previews.DataFrom = true, settings.DataFrom
-	settings.PreviewsSpec = cluster.Previews.WithDefaults()
+	settings.PreviewsSpec = cluster.Previews[0].WithDefaults()
 	set, problems, err := template.Load(t.Context(), serverLoader(key), "shop-pr-7", treeOf(pull), settings)
 	if err != nil || len(problems) > 0 {
 		return fmt.Sprint("refused: ", problems, err)

@@ -51,17 +51,21 @@ func (p *pass) expandProjects(ctx context.Context) error {
 		}
 	}
 	files.Clean(p.listing)
-	notes, err := p.previewNotes(ctx)
-	e.used, e.notes = files.Used, append(files.Notes, notes...)
-	return err
+	e.used, e.notes = files.Used, files.Notes
+	for i := range p.scope.Cluster.Previews {
+		notes, err := p.previewNotes(ctx, i)
+		if err != nil {
+			return err
+		}
+		e.notes = append(e.notes, notes...)
+	}
+	return nil
 }
 
-// previewNotes checks the previews' envFile, which no commit deploys. Each preview reports it if it is unreadable.
-func (p *pass) previewNotes(ctx context.Context) (notes []source.Note, err error) {
-	spec, repository := p.scope.Cluster.Previews, p.scope.Repository.Fork()
-	if spec == nil {
-		return nil, nil
-	}
+// previewNotes checks the envFile of an entry of spec.previews, which no commit deploys. If the file is unreadable,
+// each preview reports that.
+func (p *pass) previewNotes(ctx context.Context, entry int) (notes []source.Note, err error) {
+	spec, repository := p.scope.Cluster.Previews[entry], p.scope.Repository.Fork()
 	var text []byte
 	name := path.Join(repository.Subdir(), spec.EnvFile)
 	if spec.EnvFile != "" {
@@ -78,7 +82,8 @@ func (p *pass) previewNotes(ctx context.Context) (notes []source.Note, err error
 	}
 	if spec.DataFrom != "" && !source.SetsPreviewPassword(text) {
 		const format = "previews wait until their envFile sets %s: otherwise anyone could see the data of dataFrom"
-		note := p.cluster.FieldProblem(object.CodeMissingField, "spec.previews", format, source.PreviewPasswordVariable)
+		field := p.scope.Cluster.Previews.Field(entry)
+		note := p.cluster.FieldProblem(object.CodeMissingField, field, format, source.PreviewPasswordVariable)
 		notes = append(notes, source.NoteOf(note))
 	}
 	if _, file := encrypted.Read(name, text, encrypted.Env, new(yamltree.Problems)); file != nil {

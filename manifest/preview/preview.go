@@ -34,13 +34,14 @@ type Template struct {
 	Problems     []object.Problem
 }
 
-// ReadTemplate reads the files for spec.previews. main is the path of the project's first Compose file.
+// ReadTemplate reads the files for an entry of spec.previews. main is the path of the project's first Compose file.
 func ReadTemplate(
-	ctx context.Context, branch load.Tree, cluster *object.ClusterSpec, main, submodule string,
+	ctx context.Context, branch load.Tree, cluster *object.ClusterSpec, spec object.PreviewsSpec,
+	main, submodule string,
 ) (*Template, error) {
 	repository := source.NewRepository(branch, new(filetree.DirCache))
 	t := &Template{Submodule: submodule, Contents: map[string][]byte{}}
-	for _, name := range filesOf(repository, cluster, main) {
+	for _, name := range filesOf(repository, cluster, spec.Project, main) {
 		t.ComposeFiles = append(t.ComposeFiles, path.Join(repository.Subdir(), name))
 	}
 	if len(t.ComposeFiles) == 0 {
@@ -54,8 +55,8 @@ func ReadTemplate(
 			return nil, err
 		}
 	}
-	t.EnvFile = path.Join(repository.Subdir(), cmp.Or(cluster.Previews.EnvFile, "spec.previews.envFile"))
-	if cluster.Previews.EnvFile == "" {
+	t.EnvFile = path.Join(repository.Subdir(), cmp.Or(spec.EnvFile, "spec.previews.envFile"))
+	if spec.EnvFile == "" {
 		t.Contents[t.EnvFile] = nil
 		return t, nil
 	}
@@ -63,13 +64,13 @@ func ReadTemplate(
 }
 
 // filesOf returns the files of the project's entry in spec.compose, or nil.
-func filesOf(repository *source.Repository, cluster *object.ClusterSpec, main string) (files []string) {
+func filesOf(repository *source.Repository, cluster *object.ClusterSpec, name, main string) (files []string) {
 	for _, entry := range cluster.Compose {
 		switch {
 		case project.MainFile(repository, entry) != main:
 		case entry.Name == "":
 			files = entry.Files
-		case composeview.ObjectName(entry.Name) == cluster.Previews.Project:
+		case composeview.ObjectName(entry.Name) == name:
 			return entry.Files
 		}
 	}

@@ -209,6 +209,11 @@ func (d *Decoder) acceptKey(k yamltree.Key, keyType reflect.Type) bool {
 }
 
 func (d *Decoder) decodeSlice(v *yamltree.Value, dst reflect.Value) {
+	if v.Type == yamltree.Object && dst.Type() == reflect.TypeFor[object.PreviewsSpecs]() { // its only item
+		dst.Set(reflect.MakeSlice(dst.Type(), 1, 1))
+		d.decode(v, dst.Index(0))
+		return
+	}
 	if v.Type != yamltree.List {
 		d.reportf(v, "must be a list, not %s: begin each item with \"- \"", v.Type)
 		return

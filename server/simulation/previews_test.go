@@ -163,7 +163,7 @@ func TestPreviewFollowsItsPullRequest(t *testing.T) {
 		c.forge.FailPulls(nil)
 		p.expectGone()
 		comment := c.forge.Recorded().Comments[7]
-		servertest.ExpectTexts(t, "the comment", comment, "### ", "has been removed**, because this pull request is closed")
+		servertest.ExpectTexts(t, "the comment", comment, "### ", "removed**, because this pull request is closed")
 		expectNoTexts(t, "the comment", comment, "http://shop-pr-7")
 	})
 }
@@ -349,5 +349,40 @@ func TestPreviewOfAFollowedRepository(t *testing.T) {
 		p.push(noFault).expect(object.PreviewRunning, "has no address")
 		c.forge.Close(1)
 		p.expectGone()
+	})
+}
+
+func TestSeveralProjectsHavePreviews(t *testing.T) {
+	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
+		c.files["preview.env"] = []byte("PASSWORD=only-for-previews\n")
+		c.files["tool/compose.yaml"] = []byte("services: {tool: {image: app:1, restart: always}}\n")
+		const entries = `previews: [{project: shop, domain: a.example.com, envFile: preview.env, max: 1}, ` +
+			`{project: tool, domain: a.example.com}, {project: blog, domain: b.example.com, max: 1}], `
+		c.edit("mainstay.yaml", "follow:", entries+"follow:")
+		c.commit("previews")
+		c.awaitPhase(object.RevisionConverged)
+
+		own, followed := c.newPull(1), c.newPull(2)
+		followed.repo, followed.project, followed.dir = blog.lifeRepo, "blog", ""
+		followed.files, followed.head = maps.Clone(blog.files), blog.head
+		own.push(noFault)
+		followed.push(noFault).expect(object.PreviewRunning)
+		time.Sleep(3 * time.Minute)
+		own.expect(object.PreviewRunning, "Project `shop`", "Project `tool`")
+		servertest.ExpectTexts(t, "the statuses", fmt.Sprint(c.forge.Recorded().Statuses),
+			"Running mainstay/lives/preview ", "mainstay/lives/preview/tool", "mainstay/lives/blog/preview")
+
+		shop, other := c.podsIn("shop-pr-1"), c.podsIn("blog-pr-2")
+		c.edit("mainstay.yaml", "{project: tool, domain: a.example.com}, ", "")
+		c.commit("no previews of the tool")
+		(&pullRequest{Pull: own.Pull, c: c, project: "tool"}).expectGone()
+		if shop == "" || other == "" || c.podsIn("shop-pr-1") != shop || c.podsIn("blog-pr-2") != other {
+			t.Errorf("the other previews have changed:\n%s", c.cli("status"))
+		}
+
+		c.edit("mainstay.yaml", "{project: blog,", "{project: shop,")
+		c.commit("twice")
+		c.awaitPhase(object.RevisionRejected)
+		c.expectOutput("status", "spec.previews[1].project")
 	})
 }

@@ -13,15 +13,32 @@ import (
 )
 
 const (
+	maxPreviewProjects   = 10
 	maxPreviewProjectLen = 40 // leaves room in a DNS label for the number and a suffix
 	minPreviewSize       = 64 << 20
 )
 
 func validatePreviews(at *field.Path, cluster *object.ClusterSpec) (errs field.ErrorList) {
-	if cluster.Previews == nil {
-		return nil
+	if len(cluster.Previews) > maxPreviewProjects {
+		return field.ErrorList{field.TooMany(at, len(cluster.Previews), maxPreviewProjects)}
 	}
-	spec := cluster.Previews.WithDefaults()
+	for i, spec := range cluster.Previews {
+		at := at
+		if len(cluster.Previews) > 1 {
+			at = at.Index(i)
+		}
+		isSameProject := func(other object.PreviewsSpec) bool { return other.Project == spec.Project }
+		if slices.ContainsFunc(cluster.Previews[:i], isSameProject) {
+			errs = append(errs, field.Duplicate(at.Child("project"), spec.Project))
+		}
+		errs = append(errs, validatePreviewsEntry(at, spec.WithDefaults(), cluster)...)
+	}
+	return errs
+}
+
+func validatePreviewsEntry(
+	at *field.Path, spec object.PreviewsSpec, cluster *object.ClusterSpec,
+) (errs field.ErrorList) {
 	require := func(isValid bool, name string, value any, format string, args ...any) {
 		if !isValid {
 			errs = append(errs, field.Invalid(at.Child(name), value, fmt.Sprintf(format, args...)))
