@@ -64,7 +64,7 @@ func (c *collector) missedBackups() (all []object.MissedBackup) {
 		i := slices.IndexFunc(updates, func(b object.UpdateBackup) bool {
 			return b.Missed != "" && c.mayHaveChanged(key, b.Time.Time)
 		})
-		if i >= 0 && c.Covers(key.Namespace) {
+		if i >= 0 {
 			all = append(all, object.MissedBackup{Volume: volumes.TrailerName(c, key), Reason: updates[i].Missed})
 		}
 	}
@@ -73,6 +73,9 @@ func (c *collector) missedBackups() (all []object.MissedBackup) {
 
 // ownUpdateBackups returns the backups before the revision, and before those that it continues, newest first.
 func (c *collector) ownUpdateBackups(backup *object.Backup) []object.UpdateBackup {
+	if !c.Covers(backup.Namespace) {
+		return nil
+	}
 	updates := volumes.KeptUpdateBackups(&backup.Status)
 	for i, b := range updates {
 		if b.Revision != c.rev.Name && !c.continues(b.Revision) {

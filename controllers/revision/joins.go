@@ -59,7 +59,7 @@ func (c *collector) pendingJoin(pod *corev1.Pod) verdict.Fact {
 // changedAddresses returns a warning for each Compose service whose old address other containers may still use.
 func (c *collector) changedAddresses() (warnings []verdict.Fact) {
 	for namespace := range state.List[*corev1.Namespace](c, "") {
-		if !dockeropts.ExternalNetworksRecord.Has(namespace) {
+		if !dockeropts.ExternalNetworksRecord.Has(namespace) || !c.Covers(namespace.Name) {
 			continue
 		}
 		warned := map[string]bool{}

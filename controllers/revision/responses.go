@@ -127,6 +127,9 @@ func (c *collector) Responses() (facts []verdict.Fact) {
 // longer in the baseline, but a commit that leaves them as they are must not set their rollouts going again.
 func (c *collector) stillFailing(reports nodeReports, known []verdict.Fact) (facts []verdict.Fact) {
 	for pod := range state.ListBy(c, tables.UnprovenPods, "") {
+		if !c.Covers(pod.Namespace) {
+			continue
+		}
 		creator, workload := tables.Owners(c, pod)
 		isKnown := slices.ContainsFunc(known, func(f verdict.Fact) bool { return f.Pod.UID == pod.UID })
 		if c.rev.IsObserved() || isKnown || workload == nil || !object.IsUpToDate(workload, creator, pod) {

@@ -195,7 +195,7 @@ func nodesOfTask(r state.Reader, task *object.VolumeTask) (nodes []*corev1.Node)
 // unstartedMoves returns the first volume that must move and has no task yet. It records the volumes that must move and
 // cannot. This reads all claims, so it is called only when nothing else is pending.
 func (c *collector) unstartedMoves() []verdict.Fact {
-	for claim := range state.List[*corev1.PersistentVolumeClaim](c, "") {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](c, c.Only) {
 		key := state.KeyOf(claim)
 		switch move := podcontrol.MoveOf(c, claim); {
 		case move.Wanted() && tables.Transfer(c, key) == nil:
