@@ -14,12 +14,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// awaitRestore returns the wait of a one-off service for a dependency that is being restored, or nil. That has rolled
+// awaitRestore returns the wait of a one-off service for data that is being restored, or nil. A dependency has rolled
 // out long ago, so only its Pods tell whether it is back.
 func awaitRestore(r state.Reader, workload object.Object) *wait {
 	job, isJob := workload.(*batchv1.Job)
 	if !isJob || !oneoff.FollowsRestores(r, job) {
 		return nil
+	}
+	for _, claim := range volumes.WrittenClaims(r, job) {
+		// A restore that no commit has requested may need the Job's Pod in order to begin.
+		if task := tables.Transfer(r, claim); task != nil && task.Spec.Commit != "" && rescue.IsRestore(r, task) {
+			return &wait{id: restoreID(claim), until: untilRestored}
+		}
 	}
 	for _, d := range oneoff.Dependencies(r, job) {
 		claims := volumes.WrittenClaims(r, d.Workload)

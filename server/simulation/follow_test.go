@@ -8,13 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/state"
+	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
@@ -231,16 +233,17 @@ func TestP13FollowedRepositoryCannotActOnTheDataOfOthers(t *testing.T) {
 
 func TestP13FollowedRepositoryRestoresItsVolumeWithARevert(t *testing.T) {
 	aloneOnFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, wiki *followedApp) {
-		const withVolume = "  db: {image: app:1, restart: always, volumes: [data:/data]}\nvolumes: {data: {}}\n"
+		project := strings.NewReplacer("build: .", "build: ., volumes: [data:/data]",
+			"{image: app:1}", "{image: app:1, volumes: [data:/data]}\nvolumes: {data: {}}").Replace(followedProject)
 		key := state.Key{Namespace: "blog", Name: "data"}
 		rows := func() string {
 			return filepath.Join(c.nodes["n1"].volumes, volumes.LastVolume(c.view(), key).Name, "rows")
 		}
-		blog.files["compose.yaml"] = []byte(followedProject + withVolume)
+		blog.files["compose.yaml"] = []byte(project)
 		blog.wantRunning(blog.push("add a database"))
 		c.enableBackups()
 		backup, _ := volumes.NewestBackup(c.view(), key)
-		blog.files["compose.yaml"] = []byte(strings.Replace(followedProject, "app:1", "app:2", 1) + withVolume)
+		blog.files["compose.yaml"] = []byte(strings.Replace(project, "app:1", "app:2", 1))
 		blog.wantRunning(blog.push("migrate"))
 		must(t, os.WriteFile(rows(), []byte("damaged"), 0o600))
 
@@ -255,8 +258,15 @@ func TestP13FollowedRepositoryRestoresItsVolumeWithARevert(t *testing.T) {
 		blog.enterClone()
 		line := "Restore-Volume: blog/data@" + backup.ID + " (cluster lives@main)"
 		c.expectOutput("backup restore blog/data@"+backup.ID, "on the branch main", line)
-		blog.files["compose.yaml"] = []byte(followedProject + withVolume)
+		blog.files["compose.yaml"] = []byte(strings.Replace(project, "app:1", "app:3", 1))
+		c.nodes["n1"].restic.SetDelay(20 * time.Second)
 		commit := blog.push("revert\n\n" + line)
+		time.Sleep(10 * time.Second)
+		job, _ := state.Get[*batchv1.Job](c.view(), state.Key{Namespace: "blog", Name: "job"})
+		if why := podcontrol.HeldReason(c.view(), job); !strings.Contains(why, "the restore of") {
+			t.Errorf("the restore would evict the migration, which is held by %q", why)
+		}
+		c.nodes["n1"].restic.SetDelay(0)
 		c.expectOutput("wait --commit "+commit, "restored blog/data", "in the repository of blog", "✓")
 		if got, _ := os.ReadFile(rows()); string(got) != "1" {
 			t.Errorf("the volume has %q", got)
