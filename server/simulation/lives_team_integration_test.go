@@ -36,7 +36,7 @@ func TestRandomLivesOfATeam(t *testing.T) {
 			}
 			l.finish()
 		})
-	}, 10033, 10301)
+	}, 10033, 10301, 10367, 10396)
 }
 
 const (

@@ -308,6 +308,12 @@ func (l *teamLife) hangGitHost() {
 	}
 	l.note("the Git host works")
 	l.outside.gitHost.set(0)
+	for _, r := range l.repos() {
+		// Commits that no poll has seen count as one push, of which only the head can be deployed.
+		if head := r.commits[len(r.commits)-1]; head.check == object.CheckFailed {
+			l.pushGood(r, "pass the check")
+		}
+	}
 }
 
 func (l *teamLife) hangBackupTarget() {
