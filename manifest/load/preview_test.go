@@ -42,7 +42,7 @@ func loadPreviewWith(t *testing.T, keys, variables string, settings source.Previ
 		t.Fatal(err)
 	}
 	settings.Host, settings.Instance = "shop-pr-7.example.org", "a"
-	settings.HTTPS, cluster.Previews.DataFrom = true, settings.DataFrom
+	settings.HTTPS, cluster.Previews[0].DataFrom = true, settings.DataFrom
 	settings.PreviewsSpec = cluster.Previews[0].WithDefaults()
 	set, problems, err := template.Load(t.Context(), serverLoader(key), "shop-pr-7", treeOf(pull), settings)
 	if err != nil || len(problems) > 0 {
