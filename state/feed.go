@@ -20,12 +20,15 @@ import (
 //   - It keeps at most ringMin changes older than ringAge, because each one holds a superseded object in memory.
 //   - It keeps at most ringAfterBurst changes older than burstAge. Readers that follow a burst need no more, and
 //     16 Ki superseded Pods take 40 MB, scattered among live objects so that the memory is hard to reuse.
+//   - It keeps no change older than ringMaxAge, which is how often Kubernetes compacts etcd. Otherwise a server would
+//     grow for months, until even the kinds that seldom change had filled their rings.
 const (
 	ringStart      = 1 << 3
 	ringMin        = 1 << 10
 	ringAfterBurst = 8 << 10
 	ringMax        = 16 << 10
 	ringAge        = 75 * time.Second
+	ringMaxAge     = 5 * time.Minute
 	burstAge       = 10 * time.Second
 )
 
@@ -112,6 +115,8 @@ func (r *ring) dropOld(now time.Time) {
 // maxLen returns how many changes a ring may hold, given the age of its oldest change.
 func (r *ring) maxLen(oldest time.Duration) int {
 	switch {
+	case oldest >= ringMaxAge:
+		return 0
 	case oldest >= ringAge:
 		return ringMin
 	case oldest >= burstAge:

@@ -3,6 +3,8 @@ package state
 import (
 	"testing"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // A ring that has grown in a busy minute shrinks afterwards, because each change keeps a superseded object in memory.
@@ -49,5 +51,24 @@ func TestRingCompactsBurstSooner(t *testing.T) {
 	r.compact(began.Add(ringAge))
 	if r.n != ringMin {
 		t.Errorf("%d changes are kept long after the burst, want %d", r.n, ringMin)
+	}
+}
+
+func TestRingOfAQuietKindEmpties(t *testing.T) {
+	r, began := newRing(), time.Now()
+	r.append([]change{{version: 1}, {version: 2}}, began)
+	r.append([]change{{version: 3}}, began.Add(time.Minute))
+	upToDate := &Feed[object.Object]{ring: r, after: 3}
+	for _, step := range []struct {
+		age  time.Duration
+		want int
+	}{{ringMaxAge - time.Second, 3}, {ringMaxAge, 1}, {ringMaxAge + time.Minute, 0}} {
+		r.compact(began.Add(step.age))
+		if r.n != step.want {
+			t.Errorf("%d changes are kept after %v, want %d", r.n, step.age, step.want)
+		}
+	}
+	if _, err := upToDate.Poll(nil); err != nil {
+		t.Errorf("a reader that has seen every change gets %v", err)
 	}
 }
