@@ -91,7 +91,7 @@ func (a *applier) planCommit(tx *state.Txn, c *loadedCommit) (*plan.Plan, syncRe
 	var p plan.Plan
 	result := syncResult{problems: c.problems}
 	if len(result.problems) == 0 {
-		scope := object.Scope{Only: c.submodule, Except: c.omitted}
+		scope := object.Scope{Only: c.submodule, Except: append(c.spec.MissingProjects(), c.omitted...)}
 		p, result.problems = plan.ComputeIn(scope, c.desired, PlanRules, tx)
 	}
 	if len(result.problems) == 0 {

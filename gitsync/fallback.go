@@ -36,7 +36,9 @@ func prepareRollback(
 		effects.Undoes = cmp.Or(previous.Status.Rollback, effects).Undoes
 		effects.Spares = slices.Compact(slices.Sorted(slices.Values(append(sparedBy(tx, previous), spared...))))
 	}
-	if !tables.Cluster(tx).RollsBackOnFailure() {
+	// A missing project has no declarations to return to, so a rollback would delete its containers.
+	isBack := func(pin object.Pin) bool { return pin.IsMissing() && !rev.Spec.Pin(pin.Name()).IsMissing() }
+	if !tables.Cluster(tx).RollsBackOnFailure() || slices.ContainsFunc(running, isBack) {
 		fallback = ""
 	}
 	hasFallback := fallback != "" && fallback != rev.Name

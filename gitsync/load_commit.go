@@ -51,6 +51,8 @@ type loadedCommit struct {
 	before  *object.RevisionSpec // of the revision that was active at the load; nil if nothing was loaded
 	taken   []object.Pin         // see takeHeads
 	omitted []string             // the followed projects that stay as they run; see brokenProjects
+	// takenHeads has the heads that takeHeads has fetched, by project. Each counts as its project's last change.
+	takenHeads map[string]lastChange
 
 	fetcher   remote.Fetcher
 	inputs    []object.RemoteInput
@@ -65,6 +67,15 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 	}
 	l.readIntent(ctx, c)
 	l.addConfirmation(c)
+	err := l.loadTree(ctx, c)
+	for err == nil && mayLackProjects(l.store.View()) && c.dropInvalidProjects(c.problems) {
+		err = l.loadTree(ctx, c)
+	}
+	return err
+}
+
+// loadTree loads the manifests of a verified commit, with the commits of the other repositories.
+func (l *commitLoader) loadTree(ctx context.Context, c *loadedCommit) error {
 	start, parsed := time.Now(), l.loader.Stats().Parsed
 	defer func() {
 		l.metrics.load.Observe(time.Since(start).Seconds())

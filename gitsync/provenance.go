@@ -121,7 +121,10 @@ func (c *loadedCommit) provenance() plan.Commit {
 
 // lastChange returns the newest commit that changed any of an object's source files.
 func (c *loadedCommit) lastChange(source *object.Source) (hash, author string, ok bool) {
-	var last lastChange
+	last, ok := c.takenHeads[tables.NamespaceOfSource(state.KeyOf(source))]
+	if ok {
+		return last.hash, last.author, true
+	}
 	for _, path := range c.filesOf(state.KeyOf(source), source.Spec.Path) {
 		if change, known := c.lastChanges[path]; known && (!ok || change.age < last.age) {
 			last, ok = change, true

@@ -76,7 +76,7 @@ func (e *syncEnv) isOutdated(r state.Reader, c loadedCommit) bool {
 // neededCommits returns the commits of a repository that the commits of other repositories may be loaded with.
 func neededCommits(r state.Reader, submodule string) []plumbing.Hash {
 	latest := &tables.LatestRevision(r).Spec
-	if len(latest.Pins) == 0 {
+	if len(latest.Pins) == 0 || latest.Pin(submodule).IsMissing() {
 		return nil
 	}
 	earlier := specAfterRollback(r, tables.RevisionIn(r, submodule))

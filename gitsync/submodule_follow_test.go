@@ -143,14 +143,21 @@ func TestSignersApplyToFollowedRepositories(t *testing.T) {
 	m := newTeam(t, 1)
 	m.config.Signers = verifytest.SignersFile(t, adaKey)
 	app := m.apps[0]
-	app.commit("unsigned")
-	c := follow(t, storeHoldingDeletions(t), m.config)
-	c.awaitProblem("", m.own.git("rev-parse", "HEAD"), "submodule app0")
+	unsigned := app.commit("unsigned")
+	c := m.start(t)
+	c.awaitProblem("app0", unsigned, "sign")
+	if !tables.IsMissing(c.store.View(), "app0") {
+		t.Fatal("the first revision has taken an unsigned commit")
+	}
 	old := app.release(1)
 	c.converge("app0", old)
 	c.awaitProblem("app0", app.commit("unsigned"), "sign")
 	c.converge("app0", app.release(2))
 	c.awaitProblem("app0", app.publish(old), "replay")
+
+	app.git("branch", "other", unsigned)
+	m.own.git("config", "--file", ".gitmodules", "submodule.app0.branch", "other")
+	c.awaitProblem("", m.own.release(1), "submodule app0")
 }
 
 func TestP11TokenGoesToNoOtherHostOfASubmodule(t *testing.T) {

@@ -62,6 +62,11 @@ func (t *Trees) Propose(
 func (t *Trees) ofCommit(ctx context.Context, c *loadedCommit) (load.Tree, error) {
 	c.spec, c.before = *t.Next(c.hash), &tables.LatestRevision(t.view).Spec
 	if t.config.submodule != "" {
+		for i, pin := range c.spec.Pins {
+			if pin.Name() == t.config.submodule {
+				c.spec.Pins[i].Branch = cmp.Or(pin.Branch, c.branch) // a missing project may have had none
+			}
+		}
 		return t.Of(ctx, &c.spec, c.objects)
 	}
 	declared, err := t.config.readSubmodules(ctx, t.view, c.commit)
@@ -86,7 +91,8 @@ func (t *Trees) ofCommit(ctx context.Context, c *loadedCommit) (load.Tree, error
 }
 
 // takeHeads sets c.taken to the heads that a commit of the cluster's repository brings along, as for a new submodule or
-// in a rebuild. It may set c.problems. If the commit must wait for one of them, the error is a *fetch.HostError.
+// in a rebuild. It may set c.problems. If the commit must wait for one of them, the error is a *fetch.HostError. A
+// rebuild does not wait: it takes the project as missing.
 func (l *commitLoader) takeHeads(ctx context.Context, c *loadedCommit) error {
 	if l.submodule != "" {
 		return nil
@@ -99,10 +105,14 @@ func (l *commitLoader) takeHeads(ctx context.Context, c *loadedCommit) error {
 	if err != nil || len(declared.Problems) > 0 {
 		return nil // loadManifests reports both
 	}
+	c.takenHeads = map[string]lastChange{}
 	for _, pin := range declared.Pins {
 		switch {
 		case pin.Commit == "":
-			err = l.fetchHead(ctx, &pin)
+			err = l.fetchHead(ctx, &pin, c)
+			if err != nil && mayLackProjects(view) {
+				pin.Commit, err = object.NoCommit, nil
+			}
 		case submodules.TakesRefusedHead(view, pin):
 			pin.Commit = pin.Gitlink
 		default:
@@ -128,6 +138,11 @@ func (l *commitLoader) takeHeads(ctx context.Context, c *loadedCommit) error {
 	return nil
 }
 
+// mayLackProjects reports whether the next revision is the first of a store, in which projects may be missing.
+func mayLackProjects(r state.Reader) bool {
+	return tables.StatusOf(r, "").Revision == "" && tables.Level(r) >= object.OwnVerdictsLevel
+}
+
 // lookUpHead returns the head of a submodule's branch.
 func (c Config) lookUpHead(ctx context.Context, pin object.Pin) (head, error) {
 	source, err := openRepository(c.For(pin))
@@ -139,7 +154,7 @@ func (c Config) lookUpHead(ctx context.Context, pin object.Pin) (head, error) {
 }
 
 // fetchHead gives a pin the head of its branch, and fetches and verifies that. No follower uses that copy yet.
-func (l *commitLoader) fetchHead(ctx context.Context, pin *object.Pin) error {
+func (l *commitLoader) fetchHead(ctx context.Context, pin *object.Pin, c *loadedCommit) error {
 	tip, err := l.lookUpHead(ctx, *pin)
 	if err != nil {
 		return err
@@ -154,9 +169,14 @@ func (l *commitLoader) fetchHead(ctx context.Context, pin *object.Pin) error {
 		return err
 	}
 	objects, err := source.objects(ctx, tip, useCache)
-	if err == nil {
-		_, err = l.CheckSignature(ctx, objects, tip.hash)
+	if err != nil {
+		return err
 	}
+	if _, err := l.CheckSignature(ctx, objects, tip.hash); err != nil {
+		return err
+	}
+	fetched, err := readCommit(objects, tip)
+	c.takenHeads[pin.Name()] = lastChange{hash: pin.Commit, author: fetched.author}
 	return err
 }
 
@@ -180,6 +200,21 @@ func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declar
 	return nil
 }
 
+// dropInvalidProjects takes the followed projects that have problems in a rebuild as missing, so that the others start.
+// It reports whether there were any. Their own followers then report the problems.
+func (c *loadedCommit) dropInvalidProjects(problems []object.Problem) (hasDropped bool) {
+	for i, pin := range c.taken {
+		if !pin.IsMissing() && hasProblemIn(pin, problems) {
+			c.taken[i].Commit, hasDropped = object.NoCommit, true
+		}
+	}
+	return hasDropped
+}
+
+func hasProblemIn(pin object.Pin, problems []object.Problem) bool {
+	return slices.ContainsFunc(problems, func(p object.Problem) bool { return strings.HasPrefix(p.Path, pin.Path+"/") })
+}
+
 // brokenProjects returns the followed projects that have some of a commit's problems, but are invalid without that
 // commit too. A rollback can cause that, as when it takes away a variable that a newer commit needs.
 func (l *commitLoader) brokenProjects(
@@ -188,8 +223,7 @@ func (l *commitLoader) brokenProjects(
 	projectsWith := func(problems []object.Problem) sets.Set[string] {
 		projects := sets.New[string]()
 		for _, pin := range c.spec.Pins {
-			isInside := func(p object.Problem) bool { return strings.HasPrefix(p.Path, pin.Path+"/") }
-			if !hasMoved(c.before.Pin(pin.Name()), pin) && slices.ContainsFunc(problems, isInside) {
+			if !hasMoved(c.before.Pin(pin.Name()), pin) && hasProblemIn(pin, problems) {
 				projects.Insert(pin.Name())
 			}
 		}

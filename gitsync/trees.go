@@ -86,8 +86,11 @@ func (t *Trees) Of(
 	}
 	return remote.WithMounts(tree, func(ctx context.Context, name string) (load.Tree, error) {
 		pin := spec.Pin(path.Base(name))
-		if pin.Commit == "" {
+		switch pin.Commit {
+		case "":
 			return nil, nil
+		case object.NoCommit:
+			return remote.MissingProject, nil
 		}
 		return read(ctx, own.For(pin), pin.Commit, "")
 	}), nil

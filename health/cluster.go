@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -36,6 +37,7 @@ const (
 	ReasonRepositoryUnreadable = "RepositoryUnreadable"
 	ReasonRepositoryNearlyFull = "RepositoryNearlyFull"
 	reasonCommitRejected       = "CommitRejected"
+	reasonProjectMissing       = "ProjectMissing"
 	reasonCommitWaiting        = "CommitWaiting"
 	reasonCommitHeld           = "CommitHeld"
 	reasonCommitRolledBack     = "CommitRolledBack"
@@ -101,6 +103,11 @@ func ofSubmodule(submodule string) string {
 func judgeRepository(in *inputs, subject Ref, submodule string) verdict {
 	const command = "mainstay status"
 	status := tables.StatusOf(in.view, submodule)
+	if tables.IsMissing(in.view, submodule) {
+		text := "project " + submodule + " is missing, so nothing deploys it, watches it or backs it up"
+		text = withDetail(text, cmp.Or(status.Error, "its repository has had no usable commit"))
+		return newVerdict(subject, Degraded, reasonProjectMissing, text, command)
+	}
 	if status.Error != "" && status.ErrorAt != nil {
 		if deadline := status.ErrorAt.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}

@@ -78,8 +78,8 @@ func memoryAdvice(pod *corev1.Pod, container string) string {
 	if composeview.PartOf(pod) == nil || !slices.ContainsFunc(containers, hasLimit) {
 		return ""
 	}
-	if object.IsPreview(pod) {
-		return "; raise spec.previews.memory, or its mem_limit if that is lower"
+	if field := object.SettingsOf(pod).LimitsField; field != "" {
+		return "; raise " + field + ".memory, or its mem_limit if that is lower"
 	}
 	return "; raise its mem_limit or deploy.resources.limits.memory"
 }

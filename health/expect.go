@@ -42,8 +42,8 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	x.addHosts()
 	x.addEncryption()
 	x.addUnfinished()
-	previews := tables.PreviewNamespaces(x.before.view)
-	maps.DeleteFunc(x.expected, func(subject Ref, _ object.Expectation) bool { return previews.Has(subject.Namespace) })
+	temporary := tables.TemporaryNamespaces(x.before.view)
+	maps.DeleteFunc(x.expected, func(ref Ref, _ object.Expectation) bool { return temporary.Has(ref.Namespace) })
 
 	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)
 	if len(subjects) > object.MaxBaseline {

@@ -38,7 +38,7 @@ type Monitor struct {
 	buffer   []state.Change[object.Object]
 	subjects subjects
 	observed map[string][]Check // by source
-	previews sets.Set[string]   // their namespaces
+	silenced sets.Set[string]   // the namespaces with NoAlerts
 	current  *Checks
 	changed  chan struct{} // closed when current is replaced
 	pauseEnd time.Time     // see pauseFactor
@@ -178,8 +178,8 @@ func (m *Monitor) update() {
 	if cluster := tables.Cluster(view); cluster != nil {
 		name = cluster.Name
 	}
-	m.previews = tables.PreviewNamespaces(view)
-	if changed || name != m.current.cluster || !m.previews.Equal(m.current.previews) {
+	m.silenced = tables.SilencedNamespaces(view)
+	if changed || name != m.current.cluster || !m.silenced.Equal(m.current.silenced) {
 		m.publish(name)
 	}
 	m.pauseEnd = time.Now().Add(min(pauseFactor*time.Since(now), maxPause))
@@ -218,7 +218,7 @@ func (m *Monitor) publish(cluster string) {
 		checks:    maps.Clone(m.subjects.checks),
 		recovered: maps.Clone(previous.recovered),
 		began:     previous.began,
-		previews:  m.previews,
+		silenced:  m.silenced,
 	}
 	for _, source := range slices.Sorted(maps.Keys(m.observed)) {
 		for i := range m.observed[source] {
@@ -230,7 +230,7 @@ func (m *Monitor) publish(cluster string) {
 	}
 	now := time.Now().Truncate(time.Second).UTC()
 	for subject, check := range previous.checks {
-		if check.State.IsFailing() && !next.StateOf(subject).IsFailing() && !previous.previews.Has(subject.Namespace) {
+		if check.State.IsFailing() && !next.StateOf(subject).IsFailing() && !previous.silenced.Has(subject.Namespace) {
 			next.recovered[Ref{Kind: subject.Kind, Namespace: subject.Namespace}] = now
 		}
 	}

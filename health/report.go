@@ -22,7 +22,7 @@ type Checks struct {
 	cluster   string
 	checks    map[Ref]*Check    // the subjects that are not Healthy
 	recovered map[Ref]time.Time // by kind and namespace: when a subject last became Healthy again
-	previews  sets.Set[string]  // the namespaces that Report omits
+	silenced  sets.Set[string]  // the namespaces that Report omits
 	began     time.Time         // nothing is known about earlier times
 }
 
@@ -75,16 +75,16 @@ func (c *Checks) Explain(subject Ref, visible Filter) (f Finding, ok bool) {
 }
 
 // Report groups the visible checks by their root cause. Hidden subjects have no effect on the result.
-// Neither have previews.
+// Neither have the namespaces with NoAlerts.
 func (c *Checks) Report(visible Filter) Report {
-	if len(c.previews) == 0 {
-		return c.ReportWithPreviews(visible)
+	if len(c.silenced) == 0 {
+		return c.ReportWithSilenced(visible)
 	}
-	return c.ReportWithPreviews(func(ref Ref) bool { return !c.previews.Has(ref.Namespace) && visible.allows(ref) })
+	return c.ReportWithSilenced(func(ref Ref) bool { return !c.silenced.Has(ref.Namespace) && visible.allows(ref) })
 }
 
-// ReportWithPreviews is like Report, for callers who ask about a namespace that may be a preview's.
-func (c *Checks) ReportWithPreviews(visible Filter) Report {
+// ReportWithSilenced is like Report, for callers who ask about a namespace that may have NoAlerts.
+func (c *Checks) ReportWithSilenced(visible Filter) Report {
 	groups := map[Ref]*group{}
 	for _, check := range c.checks {
 		if !visible.allows(check.Subject) {

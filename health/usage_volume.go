@@ -111,8 +111,8 @@ func spaceRemedy(in *inputs, c *corev1.PersistentVolumeClaim, used usage.Volume)
 			return resizing.Steps
 		}
 	}
-	if object.IsPreview(c) {
-		return []Step{{Ref: RefOf(c), Text: "raise spec.previews.volumeSize in mainstay.yaml"}}
+	if field := object.SettingsOf(c).LimitsField; field != "" {
+		return []Step{{Ref: RefOf(c), Text: "raise " + field + ".volumeSize in mainstay.yaml"}}
 	}
 	text := "request more than " + c.Status.Capacity.Storage().String() + " of storage"
 	if composeview.PartOf(c) != nil {

@@ -39,7 +39,7 @@ func ComputeIn(scope object.Scope, desired []Desired, rules Rules, r state.Reade
 }
 
 func (c *planner) compute() (Plan, []object.Problem) {
-	if len(c.desired) == 0 && !c.isPreview && hasExistingState(c.reader) {
+	if len(c.desired) == 0 && !c.isTemporary && hasExistingState(c.reader) {
 		// An empty tree is most likely a mistake, so it is never taken as a request to delete everything.
 		const message = "nothing is declared, which is most likely a mistake, so the cluster is left unchanged: " +
 			"check --path and .mainstayignore"
@@ -95,7 +95,7 @@ type planner struct {
 	// isRollback is set when restoring previously active declarations. They are known to be valid, so
 	// updates are not validated: Kubernetes would reject reverting an immutable ConfigMap, for example.
 	isRollback  bool
-	isPreview   bool
+	isTemporary bool
 	admission   *admission.Policy         // built on first use: see admissionPolicy
 	inventories []*object.Inventory       // the desired ones, found on first use
 	resized     map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size

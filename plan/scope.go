@@ -23,7 +23,7 @@ func activeSources(r state.Reader, namespace string) iter.Seq[*object.Source] {
 
 func countActiveSources(r state.Reader) int {
 	n := state.Len[*object.Source](r)
-	for namespace := range tables.PreviewNamespaces(r) {
+	for namespace := range tables.TemporaryNamespaces(r) {
 		n -= len(sourcesIn(r, namespace))
 	}
 	return n
@@ -32,7 +32,7 @@ func countActiveSources(r state.Reader) int {
 // countActiveObjects is like countActiveSources, without the Inventories.
 func countActiveObjects(r state.Reader) int {
 	n := countActiveSources(r) - state.Len[*object.Inventory](r)
-	for namespace := range tables.PreviewNamespaces(r) {
+	for namespace := range tables.TemporaryNamespaces(r) {
 		n += len(slices.Collect(state.List[*object.Inventory](r, namespace)))
 	}
 	return n
@@ -48,22 +48,22 @@ func sourcesIn(r state.Reader, namespace string) []*object.Source {
 	return sources
 }
 
-// ComputePreview is Compute for the namespace of one preview.
-func ComputePreview(namespace string, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
-	c := &planner{rules: rules, reader: r, desired: desired, isPreview: true}
+// ComputeTemporary is like Compute for one temporary namespace.
+func ComputeTemporary(namespace string, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
+	c := &planner{rules: rules, reader: r, desired: desired, isTemporary: true}
 	c.plan.scope.Only = namespace
 	return c.compute()
 }
 
-// RemovePreview deletes all that a preview has declared.
-func RemovePreview(tx *state.Txn, namespace string, rules Rules, now time.Time) {
-	removal, _ := ComputePreview(namespace, nil, rules, tx) // only desired objects have problems
+// RemoveTemporary deletes all that is declared in a temporary namespace.
+func RemoveTemporary(tx *state.Txn, namespace string, rules Rules, now time.Time) {
+	removal, _ := ComputeTemporary(namespace, nil, rules, tx) // only desired objects have problems
 	Apply(tx, removal, Commit{}, now)
 }
 
-// RemovePreviewRoutes deletes the routes that a preview has declared. Its containers and volumes stay.
-func RemovePreviewRoutes(tx *state.Txn, namespace string, rules Rules, now time.Time) {
-	removal, _ := ComputePreview(namespace, nil, rules, tx)
+// RemoveRoutes deletes the routes of a temporary namespace. Its containers and volumes stay.
+func RemoveRoutes(tx *state.Txn, namespace string, rules Rules, now time.Time) {
+	removal, _ := ComputeTemporary(namespace, nil, rules, tx)
 	removal.Changes = slices.DeleteFunc(removal.Changes, func(c Change) bool { return c.Kind.Kind != "IngressRoute" })
 	Apply(tx, removal, Commit{}, now)
 }
@@ -77,19 +77,19 @@ func (c *planner) prunable() (iter.Seq[*object.Source], int) {
 	return slices.Values(sources), len(sources)
 }
 
-// checkScope keeps a preview inside its namespace, and commits out of it.
+// checkScope keeps the plan of a temporary namespace inside it, and other plans out of it.
 func (c *planner) checkScope() {
-	previews := tables.PreviewNamespaces(c.reader)
-	if !c.isPreview && len(previews) == 0 {
+	temporary := tables.TemporaryNamespaces(c.reader)
+	if !c.isTemporary && len(temporary) == 0 {
 		return
 	}
 	for i := range c.desired {
 		d := &c.desired[i]
 		namespace := d.namespace()
 		switch _, isNamespace := d.Object.(*corev1.Namespace); {
-		case c.isPreview && !c.plan.scope.Covers(namespace):
+		case c.isTemporary && !c.plan.scope.Covers(namespace):
 			c.addProblem(d, object.CodeAdmissionDenied, "", "is outside the preview's project: remove this key")
-		case !c.isPreview && isNamespace && previews.Has(namespace):
+		case !c.isTemporary && isNamespace && temporary.Has(namespace):
 			const text = "%s still belongs to a preview: use another name, or push again once it is gone"
 			c.addProblem(d, object.CodeConflict, "metadata.name", fmt.Sprintf(text, namespace))
 		}

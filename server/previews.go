@@ -25,7 +25,6 @@ func (s *server) previewsConfig() previews.Config {
 		Git:       git,
 		Loader:    s.cfg.newLoader(),
 		Forge:     func(submodule string) (forge.Forge, error) { return s.runner.OpenForge(submodule) },
-		Health:    s.health,
 		OnChange:  func() { fire(s.pullRequestTrigger) },
 		Log:       s.log,
 

@@ -156,11 +156,11 @@ func (s *scope) report(checks *health.Checks) health.Report {
 // namespaceReport returns the findings that affect the scope's namespace. Their cause may be a node.
 func (s *scope) namespaceReport(checks *health.Checks) health.Report {
 	isInside := func(ref health.Ref) bool { return ref.Namespace == s.namespace }
-	report := checks.ReportWithPreviews(func(ref health.Ref) bool { return isInside(ref) && s.shows(ref) })
+	report := checks.ReportWithSilenced(func(ref health.Ref) bool { return isInside(ref) && s.shows(ref) })
 	if report.State == health.Healthy {
 		return report
 	}
-	wider := checks.ReportWithPreviews(func(ref health.Ref) bool {
+	wider := checks.ReportWithSilenced(func(ref health.Ref) bool {
 		return (isInside(ref) || ref.Namespace == "") && s.shows(ref)
 	})
 	report.Findings = slices.DeleteFunc(wider.Findings, func(f health.Finding) bool {

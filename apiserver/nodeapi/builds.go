@@ -67,7 +67,7 @@ func (h *Handler) buildDetails(
 		return nil, err
 	}
 	resp := &nodeproto.BuildResponse{Spec: b.Spec, PullSecrets: pullSecretsOfBuild(view, b)}
-	resp.IsPreview = object.IsPreview(b)
+	resp.InternetOnly = object.SettingsOf(b).Untrusted
 	resp.Untrusted = builds.IsUntrusted(view, b)
 	resp.ClusterRanges, err = blockedRanges(view, b)
 	if err != nil {
@@ -82,7 +82,8 @@ func (h *Handler) buildDetails(
 func blockedRanges(view state.Reader, b *object.Build) ([]netip.Prefix, error) {
 	cluster := tables.Cluster(view)
 	followsRepositories := cluster != nil && len(cluster.Status.Followed) > 0
-	if !followsRepositories && !object.IsPreview(b) {
+	internetOnly := object.SettingsOf(b).Untrusted
+	if !followsRepositories && !internetOnly {
 		return nil, nil
 	}
 	pods, err := netip.ParsePrefix(object.PodCIDR(cluster))
@@ -93,7 +94,7 @@ func blockedRanges(view state.Reader, b *object.Build) ([]netip.Prefix, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !object.IsPreview(b) {
+	if !internetOnly {
 		return []netip.Prefix{pods, services}, nil
 	}
 	ranges := append(netpolicy.PublicNodePrefixes(view), pods, services)

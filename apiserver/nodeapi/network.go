@@ -212,6 +212,9 @@ func (h *Handler) waitForNetwork(ctx context.Context, req nodeproto.NetworkReque
 	if err != nil {
 		return nil, err
 	}
+	if view, _ := h.network.current(); view != nil && len(view.missing) > 0 && !req.KeepsMissing {
+		return nil, respond.Unavailable("upgrade this agent: it would drop the policies of a missing project")
+	}
 	return h.network.response(store, known)
 }
 

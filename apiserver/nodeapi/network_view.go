@@ -3,6 +3,7 @@ package nodeapi
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -21,6 +22,7 @@ type networkView struct {
 	log      []networkChange // grouped by view, oldest first; unsorted within a group
 	newest   state.Version   // version of the newest change in log
 	complete bool            // the network has been complete at least once, so nodes may replace their copy
+	missing  []string        // see nodeproto.NetworkResponse.Missing
 
 	*responseCache
 }
@@ -45,12 +47,16 @@ func newNetworkView(snap *state.Snapshot) *networkView {
 		snap:          snap,
 		floor:         snap.Version,
 		complete:      isNetworkComplete(snap),
+		missing:       tables.LatestRevision(snap).Spec.MissingProjects(),
 		responseCache: newResponseCache(),
 	}
 }
 
 // next returns the view at snap, after changes. Views share one log, and each sees only its own part of it.
 func (v *networkView) next(snap *state.Snapshot, changes []networkChange) *networkView {
+	if !slices.Equal(v.missing, tables.LatestRevision(snap).Spec.MissingProjects()) {
+		return newNetworkView(snap) // nodes must drop what they have kept, once its replacement is complete
+	}
 	complete := v.complete || isNetworkComplete(snap)
 	if len(changes) == 0 && complete == v.complete {
 		unchanged := *v
@@ -76,6 +82,7 @@ func (v *networkView) next(snap *state.Snapshot, changes []networkChange) *netwo
 		log:           log,
 		newest:        newest,
 		complete:      complete,
+		missing:       v.missing,
 		responseCache: newResponseCache(),
 	}
 }
@@ -157,7 +164,7 @@ func (v *networkView) ranges() nodeproto.Ranges {
 }
 
 func (v *networkView) addAll(resp *nodeproto.NetworkResponse) {
-	resp.Full = true
+	resp.Full, resp.Missing = true, v.missing
 	for _, kind := range networkKinds {
 		for _, ref := range kind.refs(v.snap) {
 			kind.add(v.snap, ref, resp)

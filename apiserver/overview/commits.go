@@ -93,6 +93,9 @@ func repositoryOf(o *Objects) Commits {
 		out.Repository.Previews = c.Status.Previews
 		for _, f := range c.Status.Followed {
 			running := cmp.Or(active, &object.Revision{}).Spec.Pin(f.Name).Commit
+			if running == object.NoCommit {
+				running = ""
+			}
 			followed := Followed{f.Name, f.Repo, f.Branch, running, f.Error}
 			out.Repository.Followed = append(out.Repository.Followed, followed)
 		}

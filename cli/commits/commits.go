@@ -127,6 +127,9 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 		return "", err
 	}
 	active := revision.Spec.CommitOf(r.submodule)
+	if ref == "" && active == object.NoCommit {
+		return "", fmt.Errorf("the cluster runs no commit of %s: see `mainstay status`", r.submodule)
+	}
 	if ref == "" && !worktree.HasCommit(r.Repo, active) {
 		const text = "the cluster's active commit %s is not in the local repository: run `git fetch`"
 		return "", fmt.Errorf(text, display.ShortCommit(active))

@@ -55,8 +55,11 @@ type Running struct {
 // Mount is a remote.Mounts.
 func (r Running) Mount(ctx context.Context, submodule string) (load.Tree, error) {
 	pin := r.Spec.Pin(path.Base(submodule))
-	if pin.Commit == "" {
+	switch pin.Commit {
+	case "":
 		return nil, nil
+	case object.NoCommit:
+		return remote.MissingProject, nil
 	}
 	return r.open(ctx, pin, "")
 }

@@ -46,7 +46,7 @@ func (n serviceName) findIn(
 		}
 		project := composeview.PartOf(obj).Project
 		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
-		isAnywhere = isAnywhere && !object.IsPreview(obj)
+		isAnywhere = isAnywhere && !object.SettingsOf(obj).Temporary
 		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
 			found = Match{Object: obj, Container: container}
 			projects = append(projects, project)
@@ -89,7 +89,7 @@ func findVolume(objects []object.Object, arg string, workingProject func() strin
 		part := composeview.PartOf(obj)
 		switch {
 		case part == nil || part.Kind != composeview.Volume || !part.IsMain(object.KindOf(obj).Kind):
-		case object.IsPreview(obj) && arg == part.Name: // a preview must be named
+		case object.SettingsOf(obj).Temporary && arg == part.Name:
 		case arg == part.Name || arg == part.Project+"/"+part.Name:
 			found.Object, names = obj, append(names, part.Project+"/"+part.Name)
 		}

@@ -105,7 +105,7 @@ func (t Target) Find(objects []object.Object, namespace string) (Match, error) {
 func findObject(objects []object.Object, name, namespace string) (Match, error) {
 	var found []object.Object
 	for _, obj := range objects {
-		isAnywhere := namespace == "" && !object.IsPreview(obj) // a preview must be named
+		isAnywhere := namespace == "" && !object.SettingsOf(obj).Temporary
 		isInScope := isAnywhere || obj.GetNamespace() == namespace || obj.GetNamespace() == ""
 		if obj.GetName() == name && isInScope {
 			found = append(found, obj)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 // Followed is the repository of a submodule in spec.follow.
 type Followed struct {
 	object.FollowedStatus
-	Running string `json:"running"`       // the commit in the active revision
+	Running string `json:"running"`       // the commit in the active revision; "" if the project is missing
 	Why     string `json:"why,omitempty"` // why the head of its branch has not converged
 
 	isStuck bool // somebody has to act
@@ -34,6 +35,9 @@ func followedOf(cluster *object.ClusterStatus, active *object.Revision, revision
 			f.Why, f.advice = "commit "+display.ShortCommit(awaited.Commit)+" is waiting for its checks", awaited.Text()
 		case i >= 0:
 			f.describeHead(revisions[i])
+		}
+		if f.Running == object.NoCommit {
+			f.Running, f.Why = "", cmp.Or(f.Why, "it has no commit yet")
 		}
 		all = append(all, f)
 	}
@@ -83,6 +87,9 @@ func followedCells(all []Followed) (cells []output.Cell) {
 			continue
 		}
 		text := fmt.Sprintf("%s runs %s, from %s of %s", f.Name, display.ShortCommit(f.Running), f.Branch, f.Repo)
+		if f.Running == "" {
+			text = fmt.Sprintf("%s is missing, and its containers and volumes are left as they are: %s", f.Name, f.Repo)
+		}
 		cells = append(cells, output.Plain(output.OneLine(text)))
 		why := output.OneLine(strings.TrimSuffix(f.Why+": "+f.advice, ": "))
 		if f.isStuck {

@@ -23,9 +23,11 @@ func (in *statusInput) omitPreviews() {
 	cluster := &in.cluster.Status
 	in.pods, in.workloads = withoutPreviews(cluster, in.pods), withoutPreviews(cluster, in.workloads)
 	in.services, in.events = withoutPreviews(cluster, in.services), withoutPreviews(cluster, in.events)
-	maps.DeleteFunc(in.claims, func(_ string, c *corev1.PersistentVolumeClaim) bool { return object.IsPreview(c) })
+	maps.DeleteFunc(in.claims, func(_ string, c *corev1.PersistentVolumeClaim) bool {
+		return object.SettingsOf(c).Temporary
+	})
 	in.tasks = withoutPreviews(cluster, in.tasks)
-	in.volumes = slices.DeleteFunc(in.volumes, provision.IsOfPreview)
+	in.volumes = slices.DeleteFunc(in.volumes, provision.IsOfEphemeralNamespace)
 	spec := in.cluster.Spec.Previews
 	in.hosts = slices.DeleteFunc(in.hosts, func(h ingress.Name) bool { return spec.HasHost(h.Name) })
 }

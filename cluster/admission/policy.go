@@ -137,12 +137,12 @@ func (p *Policy) priorityClass(name string) *schedulingv1.PriorityClass {
 	return nil
 }
 
-// previewPriority is below any usual class, so that the Pods of previews are the first to be preempted or evicted.
-const previewPriority int32 = -1_000_000_000
+// lowPriority is below any usual class, so that its Pods are the first to be preempted or evicted.
+const lowPriority int32 = -1_000_000_000
 
 func (p *Policy) priorityOf(pod *corev1.Pod) PriorityFields {
-	if object.IsPreview(pod) {
-		return PriorityFields{Priority: new(previewPriority), PreemptionPolicy: new(corev1.PreemptNever)}
+	if object.SettingsOf(pod).LowPriority {
+		return PriorityFields{Priority: new(lowPriority), PreemptionPolicy: new(corev1.PreemptNever)}
 	}
 	return p.priorityFields(&pod.Spec)
 }

@@ -19,11 +19,11 @@ import (
 // takes its nodes down.
 const MaxInterruptions = 3
 
-// IsUntrusted reports whether a Build is of a preview or a followed repository, and so must not reach other projects.
+// IsUntrusted reports whether a Build must not reach other projects, like one of a followed repository.
 func IsUntrusted(r state.Reader, b *object.Build) bool {
 	cluster := tables.Cluster(r)
 	isFollowed := cluster != nil && slices.Contains(cluster.Status.Submodules(), b.Namespace)
-	return isFollowed || object.IsPreview(b)
+	return isFollowed || object.SettingsOf(b).Untrusted
 }
 
 // Architecture returns the architecture of a node's engine, or "" if the node has never reported it.
@@ -115,7 +115,8 @@ func ActiveCommit(r state.Reader, namespace string) string {
 	if preview := tables.PreviewIn(r, namespace); preview != nil && preview.Deployed != nil {
 		return preview.Deployed.Commit
 	}
-	if active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)}); ok {
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
+	if ok && !active.Spec.Pin(namespace).IsMissing() {
 		return active.Spec.CommitOf(namespace)
 	}
 	return ""

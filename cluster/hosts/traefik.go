@@ -136,8 +136,8 @@ func TraefikSecrets(r state.Reader) (keys []state.Key) {
 	for route := range IngressRoutes(r) {
 		if secret, ok := rules.RouteCertificate(route); ok {
 			secrets = append(secrets, secret)
-		} else if object.IsPreview(route) && route.Spec.TLS != nil {
-			secrets = append(secrets, previewCertificate)
+		} else if name := object.SettingsOf(route).Certificate; name != "" && route.Spec.TLS != nil {
+			secrets = append(secrets, ingress.Secret{Namespace: metav1.NamespaceSystem, Name: name})
 		}
 	}
 	for _, secret := range secrets {

@@ -56,7 +56,7 @@ func parse(p *networkingv1.NetworkPolicy) policy {
 			rules = append(rules, parseRule(p.Namespace, r.To, r.Ports))
 		}
 		out.egress = &rules
-		out.excludesNodes = object.IsPreview(p)
+		out.excludesNodes = object.SettingsOf(p).Untrusted
 	}
 	if p.Annotations[dockeropts.BlocksExcludePodsAnnotation] == "true" {
 		for r := range out.rules() {

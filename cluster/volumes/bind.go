@@ -89,8 +89,8 @@ func attributesFor(claim *corev1.PersistentVolumeClaim, class *storagev1.Storage
 	if provision.Provisioner(class.Provisioner) != provision.LocalVolumes {
 		return attributes
 	}
-	if object.IsPreview(claim) {
-		attributes = labels.Merge(attributes, labels.Set{provision.PreviewAttribute: claim.Namespace})
+	if object.SettingsOf(claim).EphemeralVolumes {
+		attributes = labels.Merge(attributes, labels.Set{provision.EphemeralAttribute: claim.Namespace})
 	}
 	for annotation, attribute := range map[string]string{
 		dockeropts.SizeAnnotation:     dockeropts.SizeAttribute,

@@ -110,9 +110,9 @@ func UsedLater(a, b *corev1.PersistentVolume) bool {
 
 // mayInherit reports whether a claim may take over a volume from an earlier claim of the same name. Deleting an
 // ephemeral claim deletes its data. So an ephemeral claim inherits only the volume that its Pod used before the cluster
-// was rebuilt. A preview neither inherits a volume nor leaves one.
+// was rebuilt. A namespace with EphemeralVolumes neither inherits a volume nor leaves one.
 func mayInherit(r state.Reader, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume) bool {
-	if object.IsPreview(claim) || provision.IsOfPreview(volume) {
+	if object.SettingsOf(claim).EphemeralVolumes || provision.IsOfEphemeralNamespace(volume) {
 		return false
 	}
 	if !provision.IsEphemeral(claim) || !provision.IsProvisionedVolume(volume) {

@@ -40,10 +40,9 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 		VolumeMode:       ptr.To(corev1.PersistentVolumeFilesystem),
 	}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
-	if object.IsPreview(claim) {
-		limits := tables.Cluster(r).Spec.Previews.Of(claim.Namespace).WithDefaults()
+	if object.SettingsOf(claim).LimitsField != "" {
 		claim.Annotations = nil
-		claim.Spec.Resources.Requests[corev1.ResourceStorage] = *limits.VolumeSize
+		claim.Spec.Resources.Requests[corev1.ResourceStorage] = tables.Cluster(r).Spec.VolumeSizeIn(claim.Namespace)
 	}
 	claim.Status.Phase = corev1.ClaimPending
 	return claim

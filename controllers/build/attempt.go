@@ -118,7 +118,7 @@ func (p *pass) start(b *object.Build) {
 	if wasInterrupted && b.Spec.Reason != object.BuildCopiesLost {
 		b.Spec.Reason = object.BuildInterrupted
 	}
-	p.interruptPreviews(builder, b)
+	p.interruptLowPriority(builder, b)
 	b.Spec.Attempt++
 	b.Spec.Node = builder
 	b.Status = object.BuildStatus{

@@ -127,7 +127,9 @@ func (p *pass) otherBuildsOn(node *corev1.Node, b *object.Build) (others []*obje
 }
 
 // runsAlone is true after an interruption, because a neighbor may have taken the memory.
-func runsAlone(b *object.Build) bool { return b.Status.Interruptions > 0 || object.IsPreview(b) }
+func runsAlone(b *object.Build) bool {
+	return b.Status.Interruptions > 0 || object.SettingsOf(b).LowPriority
+}
 
 // buildSlots returns how many Builds a node may run side by side.
 func (p *pass) buildSlots(node *corev1.Node) int {

@@ -81,7 +81,7 @@ func (p *pass) isNeeded(b *object.Build) bool {
 		return b.Spec.Reason == object.BuildCopiesLost && p.demand.isMissed(b)
 	case p.demand.isInUse(b.Spec.Image):
 		return true
-	case object.IsPreview(b): // it is never rolled back
+	case object.SettingsOf(b).Temporary: // it is never rolled back
 		return false
 	case len(p.declared) == 0 && p.hasPassed(b.Spec.RetiredAt.Add(removedRetention)):
 		return false

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -66,7 +67,7 @@ func (p *pass) hasBuilds() bool {
 // all images, as one release. A later pass must not: nodes still list those whose Builds it has deleted.
 func (p *pass) adoptUndeclared() {
 	adoptsAll := len(p.declared) > 0 && !p.hasBuilds()
-	if !adoptsAll && len(p.demand.running) == 0 || p.runsPreview() {
+	if !adoptsAll && len(p.demand.running) == 0 || p.isTemporary() {
 		return
 	}
 	for node := range state.ListBy(p.tx, tables.NodesByBuiltImage, p.namespace) {
@@ -132,3 +133,11 @@ func composeLabels(declared *object.ImageBuild) (labels map[string]string) {
 }
 
 func hasInputs(b *object.Build) bool { return b.Spec.Inputs.Resolved.Image != "" }
+
+// isTemporary returns that setting of the namespace. After a rebuild, only its Pods show it.
+func (p *pass) isTemporary() bool {
+	for pod := range state.List[*corev1.Pod](p.tx, p.namespace) {
+		return object.SettingsOf(pod).Temporary
+	}
+	return tables.TemporaryNamespaces(p.tx).Has(p.namespace)
+}

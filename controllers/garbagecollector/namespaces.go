@@ -55,7 +55,7 @@ func addMissingNamespace(r state.Reader, o object.Object, add func(state.Key)) {
 }
 
 func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
-	if tables.HasNamespace(tx, key.Name) || !hasActiveRevision(tx) {
+	if tables.HasNamespace(tx, key.Name) || !hasActiveRevision(tx) || tables.IsMissing(tx, key.Name) {
 		return 0, nil
 	}
 	for _, kind := range object.Kinds() {

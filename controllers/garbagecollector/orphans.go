@@ -46,7 +46,8 @@ func deleteOrphans(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, er
 	}
 	var unwanted []*corev1.Pod
 	for pod := range state.ListBy(tx, tables.PodsByOwner, "") {
-		if pod.DeletionTimestamp == nil && !tables.IsDeclared(tx, pod) && !object.IsOneOff(pod) {
+		isWanted := tables.IsDeclared(tx, pod) || object.IsOneOff(pod) || tables.IsMissing(tx, pod.Namespace)
+		if pod.DeletionTimestamp == nil && !isWanted {
 			unwanted = append(unwanted, pod)
 		}
 	}

@@ -20,11 +20,11 @@ import (
 type collector struct {
 	state.Reader
 	verdict.Baseline
-	rev      *object.Revision
-	now      time.Time
-	budgets  *budgetProgress
-	previews sets.Set[string] // their namespaces
-	health   *health.Comparison
+	rev       *object.Revision
+	now       time.Time
+	budgets   *budgetProgress
+	temporary sets.Set[string] // see tables.TemporaryNamespaces
+	health    *health.Comparison
 	// isSimulated means that no node reports responses, and that the clock does not advance.
 	isSimulated bool
 
@@ -36,7 +36,7 @@ type collector struct {
 func newCollector(r state.Reader, rev *object.Revision, baseline object.Baseline, now time.Time) *collector {
 	c := &collector{Reader: r, rev: rev, now: now, health: health.Compare(r, rev, baseline, now)}
 	c.budgets = &budgetProgress{Reader: r, namespaces: map[string]map[state.Key]time.Time{}}
-	c.Baseline, c.previews = verdict.Baseline{Baseline: baseline}, tables.PreviewNamespaces(r)
+	c.Baseline, c.temporary = verdict.Baseline{Baseline: baseline}, tables.TemporaryNamespaces(r)
 	if at := rev.Status.ActivatedAt; at != nil {
 		c.ActivatedAt = at.Time
 	}
@@ -72,7 +72,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 	steps := []func() []verdict.Fact{
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
-			declared := slices.Concat(pendingWorkloads(c, "", c.Covers, c.now), growingClaims(c), pendingSecrets(c))
+			declared := slices.Concat(c.pendingWorkloads(), growingClaims(c), pendingSecrets(c))
 			preparations := slices.Concat(c.pendingBuilds(), c.pendingTransfers(), c.pendingBackups())
 			return slices.Concat(preparations, awaitingImages, declared, evictions)
 		},
@@ -99,13 +99,17 @@ func (c *collector) isOfOtherRepository(f verdict.Fact) bool {
 	if f.Object == nil {
 		return false
 	}
-	isOwnRequest := f.IsRequested && c.Only == "" && !c.previews.Has(f.Object.GetNamespace())
-	return object.IsPreview(f.Object) || !isOwnRequest && !c.Covers(f.Object.GetNamespace())
+	namespace := f.Object.GetNamespace()
+	if c.Only != "" {
+		return namespace != c.Only
+	}
+	isTemporary := c.temporary.Has(namespace) || object.SettingsOf(f.Object).Temporary
+	return isTemporary || !f.IsRequested && !c.Covers(namespace)
 }
 
 // Covers reports whether the revision answers for a namespace.
 func (c *collector) Covers(namespace string) bool {
-	return c.Baseline.Covers(namespace) && !c.previews.Has(namespace)
+	return c.Baseline.Covers(namespace) && (namespace == c.Only || !c.temporary.Has(namespace))
 }
 
 // Problems implements verdict.Facts.

@@ -259,7 +259,7 @@ func TestRollbackSkipsInterruptedJob(t *testing.T) {
 			Status:     object.ClusterStatus{Level: object.Level},
 		})
 		statetest.Put(t, s, source, result, &object.LastGood{ObjectMeta: named("default", "any")})
-		pending := pendingWorkloads(s.View(), "", new(object.Baseline).Covers, time.Time{})
+		pending := (&collector{Reader: s.View()}).pendingWorkloads()
 		if len(pending) != 1 || pending[0].State != verdict.Broken {
 			t.Fatalf("%q does not fail the revision", failure)
 		}

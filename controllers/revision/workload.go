@@ -26,35 +26,29 @@ func pendingf(format string, args ...any) *verdict.Fact {
 	return &verdict.Fact{Basis: verdict.Observed, Text: func() string { return fmt.Sprintf(format, args...) }}
 }
 
-// PendingIn returns the workloads of one namespace that are not up to date and available.
-func PendingIn(r state.Reader, namespace string, now time.Time) []verdict.Fact {
-	return pendingWorkloads(r, namespace, func(string) bool { return true }, now)
-}
-
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
-// namespace is "" for all.
-func pendingWorkloads(r state.Reader, namespace string, covers func(string) bool, now time.Time) []verdict.Fact {
+func (c *collector) pendingWorkloads() []verdict.Fact {
 	var pending, jobs []verdict.Fact
 	var kind object.Kind
 	var keys []state.Key // keys of the current kind; reading them together is faster
-	for source := range state.List[*object.Source](r, namespace) {
-		if !covers(source.Namespace) {
+	for source := range state.List[*object.Source](c, c.Only) {
+		if !c.Covers(source.Namespace) {
 			continue
 		}
 		if source.Run() != "" {
-			if found := checkJob(r, source); found != nil {
+			if found := checkJob(c, source); found != nil {
 				jobs = append(jobs, *found)
 			}
 			continue
 		}
 		if source.Spec.Kind != kind.Kind {
-			pending = append(pending, pendingOfKind(r, kind, keys, now)...)
+			pending = append(pending, pendingOfKind(c, kind, keys, c.now)...)
 			kind, _ = object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
 			keys = keys[:0]
 		}
 		keys = append(keys, state.Key{Namespace: source.Namespace, Name: source.Spec.Name})
 	}
-	pending = slices.Concat(pending, pendingOfKind(r, kind, keys, now), jobs)
+	pending = slices.Concat(pending, pendingOfKind(c, kind, keys, c.now), jobs)
 	// The revision's message describes the first entry, so prefer a workload that is not itself waiting for another.
 	first := slices.IndexFunc(pending, func(w verdict.Fact) bool { return w.State != verdict.Held })
 	if first < 0 && len(jobs) > 0 {

@@ -97,7 +97,7 @@ func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration
 	case volume.Spec.ClaimRef == nil, !provision.IsProvisionedVolume(volume) && volume.Spec.ClaimRef.UID == "":
 		volumes.SetPhase(tx, volume, corev1.VolumeAvailable, now)
 	case claim != nil && willBind(tx, volume, claim), volumes.ReturnsToFormerClaim(tx, volume):
-	case provision.IsOfPreview(volume) && !isDeletedWithPod(volume):
+	case provision.IsOfEphemeralNamespace(volume) && !isDeletedWithPod(volume):
 		volumes.Expire(tx, volume, provision.DeletionWithPod, now)
 	default:
 		return releaseVolume(tx, volume, now), nil

@@ -128,7 +128,7 @@ func (r *runner) protectData(ctx context.Context, p *object.Preview) error {
 	const text = "its volumes have another project's data: set %s in the previews' envFile, " +
 		"or set it to nothing for a public preview"
 	return r.edit(ctx, p.Namespace, func(tx *state.Txn, p *object.Preview) {
-		plan.RemovePreviewRoutes(tx, p.Namespace, gitsync.PlanRules, time.Now())
+		plan.RemoveRoutes(tx, p.Namespace, gitsync.PlanRules, time.Now())
 		p.Deployed.URL = ""
 		p.Phase, p.Message = object.PreviewRefused, fmt.Sprintf(text, source.PreviewPasswordVariable)
 	})
@@ -235,7 +235,7 @@ func (r *runner) deploy(ctx context.Context, p *object.Preview, inputs string) (
 	var problems []object.Problem
 	err = r.edit(ctx, p.Namespace, func(tx *state.Txn, p *object.Preview) {
 		var changes plan.Plan
-		changes, problems = plan.ComputePreview(p.Namespace, desired, gitsync.PlanRules, tx)
+		changes, problems = plan.ComputeTemporary(p.Namespace, desired, gitsync.PlanRules, tx)
 		if len(problems) > 0 || whyWaiting(tx, p, &t.Spec) != "" {
 			return
 		}

@@ -10,10 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
-	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -22,85 +20,30 @@ import (
 )
 
 const (
-	// failureDelay is how long a problem must last. A service may crash once while its database starts.
-	failureDelay = 15 * time.Second
-	// repairTime is how long a commit may take to end a problem that is older.
-	repairTime = 2 * time.Minute
-	// A container keeps crashing from maxRestarts on, until it has run for stableTime.
-	maxRestarts = 3
-	stableTime  = time.Minute
-
 	maxLogLines   = 20
 	maxLogLineLen = 200
 	minSecretLen  = 6 // a shorter value would hide ordinary words
 )
 
-// observe records whether each deployed commit runs.
+// observe records the verdict on each deployed commit.
 func (r *runner) observe(ctx context.Context) error {
-	checks := r.Health.Recent()
 	return r.editAll(ctx, func(tx *state.Txn, all []object.Preview) []object.Preview {
 		for i := range all {
 			p := &all[i]
 			if p.Deployed == nil || p.Inputs == "" || p.Phase == object.PreviewRefused {
 				continue
 			}
-			// A phase keeps its first message, because each change edits a comment.
-			phase, message := phaseOf(tx, checks, p, time.Now())
-			if phase != p.Phase && phase != object.PreviewStarting {
-				p.Phase, p.Message = phase, rest.Truncate(withoutSecrets(tx, p.Namespace, message), maxMessageLen)
+			outcome, failure := revision.JudgeNamespace(tx, p.Namespace, p.Head, p.Deployed.At, time.Now())
+			switch {
+			case outcome == verdict.Converged:
+				p.Phase, p.Message = object.PreviewRunning, ""
+			case outcome == verdict.Failed && p.Phase != object.PreviewFailed: // each new message would edit a comment
+				p.Phase = object.PreviewFailed
+				p.Message = rest.Truncate(withoutSecrets(tx, p.Namespace, failure), maxMessageLen)
 			}
 		}
 		return all
 	})
-}
-
-func phaseOf(r state.Reader, checks *health.Checks, p *object.Preview, now time.Time) (object.PreviewPhase, string) {
-	if b := failedBuild(r, p); b != nil {
-		return object.PreviewFailed, strings.ReplaceAll(builds.Describe(b), p.Namespace+"/", "")
-	}
-	if len(builds.Awaited(r, p.Namespace)) > 0 {
-		return object.PreviewStarting, ""
-	}
-	phase := object.PreviewRunning
-	for _, fact := range revision.PendingIn(r, p.Namespace, now) {
-		if fact.State == verdict.Broken || fact.State == verdict.Stalled {
-			return object.PreviewFailed, fact.Text()
-		}
-		phase = object.PreviewStarting
-	}
-	if name := crashingService(r, p, phase == object.PreviewRunning, now); name != "" {
-		return object.PreviewFailed, "service " + name + " keeps crashing"
-	}
-	report := checks.ReportWithPreviews(func(ref health.Ref) bool { return ref.Namespace == p.Namespace })
-	for _, f := range report.Findings {
-		if f.Advisory || f.State == health.Suspended {
-			continue
-		}
-		isOwn := !f.Since.Before(p.Deployed.At.Time) || now.Sub(p.Deployed.At.Time) > repairTime
-		if f.State.IsFailing() && isOwn && now.Sub(f.Since) > failureDelay {
-			return object.PreviewFailed, f.Cause
-		}
-		phase = object.PreviewStarting
-	}
-	return phase, ""
-}
-
-// crashingService returns a service that keeps crashing, even if it is Ready between its crashes, or "". During a
-// rollout, the Pods of earlier commits do not count.
-func crashingService(r state.Reader, p *object.Preview, isRolledOut bool, now time.Time) string {
-	for pod := range state.List[*corev1.Pod](r, p.Namespace) {
-		if !podcontrol.Active(pod) || !isRolledOut && pod.CreationTimestamp.Before(&p.Deployed.At) {
-			continue
-		}
-		for _, status := range pod.Status.ContainerStatuses {
-			running := status.State.Running
-			isStable := running != nil && now.Sub(running.StartedAt.Time) > stableTime
-			if status.RestartCount >= maxRestarts && !isStable {
-				return status.Name
-			}
-		}
-	}
-	return ""
 }
 
 func failedBuild(r state.Reader, p *object.Preview) *object.Build {

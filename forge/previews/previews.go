@@ -32,7 +32,6 @@ type Config struct {
 	Git       gitsync.Config // the cluster's repository
 	Loader    *load.Loader   // not that of Git, so that previews do not displace production from its caches
 	Forge     forge.Opener
-	Health    *health.Monitor
 	OnChange  func() // is called when a comment is out of date
 	// WithoutPreview returns the comment for a pull request that has been closed.
 	WithoutPreview func(comment string) string

@@ -123,7 +123,7 @@ func (r *runner) track(ctx context.Context, want wanted) error {
 		for i := range all {
 			switch p := &all[i]; {
 			case isOver(p) && p.Deployed != nil:
-				plan.RemovePreview(tx, p.Namespace, gitsync.PlanRules, now)
+				plan.RemoveTemporary(tx, p.Namespace, gitsync.PlanRules, now)
 				p.Deployed = nil
 			case p.Deployed == nil && isEmpty(tx, p.Namespace):
 				p.Instance = ""

@@ -101,11 +101,11 @@ type BuildRequest struct {
 
 // BuildResponse is what a node needs for a build, except for the context. The agent never stores or logs the secrets.
 type BuildResponse struct {
-	Spec        object.BuildSpec  `json:"spec"`
-	Secrets     map[string][]byte `json:"secrets,omitempty"`     // by the ID that the Dockerfile mounts
-	PullSecrets []corev1.Secret   `json:"pullSecrets,omitempty"` // for base images
-	IsPreview   bool              `json:"isPreview,omitempty"`
-	Untrusted   bool              `json:"untrusted,omitempty"` // of a preview or a followed repository
+	Spec         object.BuildSpec  `json:"spec"`
+	Secrets      map[string][]byte `json:"secrets,omitempty"`     // by the ID that the Dockerfile mounts
+	PullSecrets  []corev1.Secret   `json:"pullSecrets,omitempty"` // for base images
+	InternetOnly bool              `json:"isPreview,omitempty"`
+	Untrusted    bool              `json:"untrusted,omitempty"` // of a preview or a followed repository
 	// ClusterRanges are addresses that the build must not reach. A preview's must not reach private ones either.
 	ClusterRanges []netip.Prefix `json:"clusterRanges,omitempty"`
 }

@@ -53,6 +53,7 @@ var goldenMessages = []string{
 	"testdata/messages20.json",
 	"testdata/messages21.json",
 	"testdata/messages22.json",
+	"testdata/messages23.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -106,11 +107,11 @@ func exampleMessages() map[string]any {
 		"BuildWork":    &BuildWork{attempt, []BuildRef{attempt}, work.Keep, work.Discard},
 		"BuildRequest": &BuildRequest{Node: "n1", Build: attempt},
 		"BuildResponse": &BuildResponse{
-			IsPreview:   true,
-			Untrusted:   true,
-			Spec:        object.BuildSpec{Image: built, Architecture: "amd64", Reason: object.BuildDeclared},
-			Secrets:     map[string][]byte{"token": []byte("text")},
-			PullSecrets: []corev1.Secret{{ObjectMeta: meta}},
+			InternetOnly: true,
+			Untrusted:    true,
+			Spec:         object.BuildSpec{Image: built, Architecture: "amd64", Reason: object.BuildDeclared},
+			Secrets:      map[string][]byte{"token": []byte("text")},
+			PullSecrets:  []corev1.Secret{{ObjectMeta: meta}},
 
 			ClusterRanges: []netip.Prefix{netip.MustParsePrefix("10.244.0.0/16")},
 		},
@@ -297,8 +298,11 @@ func exampleMessages() map[string]any {
 			Store: "s",
 			After: 7,
 			Wait:  metav1.Duration{Duration: 10 * time.Second},
+
+			KeepsMissing: true,
 		},
 		"NetworkResponse": &NetworkResponse{
+			Missing:        []string{"blog"},
 			Store:          "s",
 			Version:        8,
 			Ranges:         Ranges{Pods: "10.244.0.0/16", Services: "10.96.0.0/16"},

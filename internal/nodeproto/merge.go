@@ -7,12 +7,16 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 // Merge applies a server's response to n and returns what has changed. Unknown kinds are ignored.
 func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 	if resp.Full {
+		kept := n.objectsIn(resp.Missing)
 		*n = *NewNetwork()
+		n.put(&kept, &NetworkChange{})
 	}
 	changed := NetworkChange{Full: n.Ranges != resp.Ranges || n.Settings != resp.Settings}
 	n.Ranges = resp.Ranges
@@ -33,6 +37,29 @@ func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 	slices.Sort(changed.Hosts)
 	changed.Hosts = slices.Compact(changed.Hosts)
 	return changed
+}
+
+// objectsIn returns the Services, slices, policies and hosts of some namespaces.
+func (n *Network) objectsIn(namespaces []string) (found NetworkResponse) {
+	for _, namespace := range namespaces {
+		for key, svc := range n.Services {
+			if key.Namespace == namespace {
+				found.Services = append(found.Services, *svc)
+				found.EndpointSlices = append(found.EndpointSlices, copiesOf(n.Slices[key])...)
+			}
+		}
+		for key, policy := range n.Policies {
+			if key.Namespace == namespace {
+				found.Policies = append(found.Policies, *policy)
+			}
+		}
+		for _, host := range n.Hosts {
+			if slices.ContainsFunc(host.Rules, func(r ingress.Rule) bool { return r.Origin.Namespace == namespace }) {
+				found.Hosts = append(found.Hosts, *host)
+			}
+		}
+	}
+	return found
 }
 
 // Response returns all of n in the form of a server's response.

@@ -28,6 +28,8 @@ type NetworkRequest struct {
 	Store string          `json:"store"` // Store in the last response; empty in the first request
 	After uint64          `json:"after"` // Version in the last response
 	Wait  metav1.Duration `json:"wait"`
+	// KeepsMissing means that the agent supports NetworkResponse.Missing.
+	KeepsMissing bool `json:"keepsMissing,omitempty"`
 }
 
 // NetworkResponse holds the objects that are new, changed or deleted. Nothing in it is secret.
@@ -46,6 +48,8 @@ type NetworkResponse struct {
 	Hosts          []ingress.Host              `json:"hosts,omitempty"`
 	Challenges     []Challenge                 `json:"challenges,omitempty"`
 	Gone           []NetworkRef                `json:"gone,omitempty"`
+	// Missing lists the namespaces that a Full response knows nothing about. The agent keeps what it has of them.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // Ranges holds the cluster's address ranges, as CIDRs.

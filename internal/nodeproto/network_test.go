@@ -38,7 +38,7 @@ func TestMergeCoversAllKinds(t *testing.T) {
 	kinds := 0
 	for i := range lists.NumField() {
 		name := lists.Type().Field(i).Name
-		if lists.Field(i).Kind() != reflect.Slice || name == "Gone" {
+		if lists.Field(i).Kind() != reflect.Slice || name == "Gone" || name == "Missing" {
 			continue
 		}
 		kinds++

@@ -40,6 +40,23 @@ type Pin struct {
 // Name returns the name of the submodule, which is also that of its Compose project and its namespace.
 func (p Pin) Name() string { return path.Base(p.Path) }
 
+// NoCommit is the Commit of a missing project. Git has the same hash for a ref that does not exist.
+const NoCommit = "0000000000000000000000000000000000000000"
+
+// IsMissing reports whether the repository was unreachable or invalid in a rebuild, and has had no usable commit since.
+// What the project has on the nodes stays as it is (P3).
+func (p Pin) IsMissing() bool { return p.Commit == NoCommit }
+
+// MissingProjects returns the names of the pins that are missing.
+func (s *RevisionSpec) MissingProjects() (names []string) {
+	for _, p := range s.Pins {
+		if p.IsMissing() {
+			names = append(names, p.Name())
+		}
+	}
+	return names
+}
+
 // BaseCommit returns the revision's commit of the cluster's repository.
 func (s *RevisionSpec) BaseCommit() string { return cmp.Or(s.Base, s.Commit) }
 
@@ -123,7 +140,9 @@ func (s *ClusterStatus) SetFollowed(pins []Pin) {
 		f := *s.followed(p.Name())
 		if f.Repo != p.Repo || f.Branch != p.Branch {
 			f = FollowedStatus{Name: p.Name(), Repo: p.Repo, Branch: p.Branch}
-			f.Head = p.Commit
+			if !p.IsMissing() {
+				f.Head = p.Commit
+			}
 		}
 		all = append(all, f)
 	}

@@ -18,7 +18,7 @@ const PreviewsLevel = 9
 // PreviewsListLevel allowed several entries in spec.previews.
 const PreviewsListLevel = 10
 
-// PreviewLabel marks the objects and the Pods of a preview. Its value is Preview.Instance.
+// PreviewLabel marks the objects and the Pods of a preview. Its value is Preview.Instance. See SettingsOf.
 const PreviewLabel = "mainstay.dev/preview"
 
 // PreviewCertificate names the wildcard Certificate of all previews, and its Secret. Both are in kube-system.
@@ -26,9 +26,6 @@ const PreviewCertificate = "previews-tls"
 
 // MaxPreviews limits PreviewsSpec.Max.
 const MaxPreviews = 50
-
-// IsPreview reports whether an object has the PreviewLabel.
-func IsPreview(obj metav1.Object) bool { return obj.GetLabels()[PreviewLabel] != "" }
 
 // PreviewsSpecs has the settings of each project with previews. In JSON, a single entry is not put in a list.
 type PreviewsSpecs []PreviewsSpec

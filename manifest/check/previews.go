@@ -6,6 +6,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
@@ -53,12 +54,13 @@ func checkPreviewLabel(c *manifest.Compilation) {
 
 // hasPreviewLabel also looks at the templates that Pods and claims get their labels from.
 func hasPreviewLabel(obj object.Object) bool {
-	if w := object.KindOf(obj).Workload; w != nil && object.IsPreview(w.Template(obj)) {
+	isLabeled := func(o metav1.Object) bool { return o.GetLabels()[object.PreviewLabel] != "" }
+	if w := object.KindOf(obj).Workload; w != nil && isLabeled(w.Template(obj)) {
 		return true
 	}
-	isMarked := func(claim corev1.PersistentVolumeClaim) bool { return object.IsPreview(&claim) }
+	isMarked := func(claim corev1.PersistentVolumeClaim) bool { return isLabeled(&claim) }
 	set, isSet := obj.(*appsv1.StatefulSet)
-	return object.IsPreview(obj) || isSet && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, isMarked)
+	return isLabeled(obj) || isSet && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, isMarked)
 }
 
 func noteMissingProject(c *manifest.Compilation, field, name string) {

@@ -76,6 +76,9 @@ func WithFetcher(tree filetree.Tree, fetcher Fetcher) filetree.Tree {
 // Mounts returns the files of a followed submodule, by its path in the repository, or nil. It is called concurrently.
 type Mounts func(ctx context.Context, submodule string) (filetree.Tree, error)
 
+// MissingProject is what Mounts return for a project that has no commit. The load omits that project.
+var MissingProject = filetree.Files(nil, "")
+
 // WithMounts returns the same tree, whose loads read followed submodules from mounts instead of fetching them.
 func WithMounts(tree filetree.Tree, mounts Mounts) filetree.Tree {
 	own := asFetchingTree(tree)

@@ -21,6 +21,7 @@ type Resolver struct {
 	checkouts Checkouts // nil unless the tree is a working tree
 	mounts    Mounts
 	followed  []string
+	missing   sync.Map // the followed submodules whose mount is MissingProject
 
 	lockOnce sync.Once
 	lock     *Lock

@@ -39,9 +39,18 @@ func (r *Resolver) WithSubmodules(tree filetree.Tree, url string) filetree.Tree 
 // their working trees, if possible. Call it before one is listed.
 func (r *Resolver) Follow(submodules []string) { r.followed = submodules }
 
+// IsMissing reports whether a followed submodule, which has been listed, is a MissingProject.
+func (r *Resolver) IsMissing(submodule string) bool {
+	_, isMissing := r.missing.Load(submodule)
+	return isMissing
+}
+
 func (r *Resolver) mount(ctx context.Context, name string) (tree filetree.Tree, err error) {
 	if r.mounts != nil {
 		tree, err = r.mounts(ctx, name)
+	}
+	if tree == MissingProject {
+		r.missing.Store(name, true)
 	}
 	if tree == nil && err == nil && r.checkouts != nil {
 		tree = r.checkouts.Worktree(name)

@@ -182,7 +182,7 @@ func (r buildResolver) resolve(ctx context.Context, d *decode.Located) error {
 	}
 	spec.Resolved = object.ResolvedBuild{Context: files.BuildContext, Commit: version}
 	spec.Resolved.SecretsDigest = r.secretsDigest(*d, spec.Secrets)
-	if object.IsPreview(d.Object) { // so that production never gets the result of its steps from the cache
+	if object.SettingsOf(d.Object).Untrusted { // so that production never gets the result of its steps from the cache
 		spec.Resolved.SecretsDigest = cmp.Or(spec.Resolved.SecretsDigest, "preview")
 	}
 	spec.Resolved.Hash = buildcontext.Hash(&spec)

@@ -138,7 +138,7 @@ func (a *attempt) build(ctx context.Context, details *nodeproto.BuildResponse, o
 		config.Firewall = &runtime.BuildFirewall{
 			Proxies:       proxyAddresses(ctx, os.Getenv),
 			ClusterRanges: details.ClusterRanges,
-			InternetOnly:  details.IsPreview,
+			InternetOnly:  details.InternetOnly,
 		}
 	}
 	config.Series = a.request.Build.Namespace + "/" + details.Spec.ImageBuild

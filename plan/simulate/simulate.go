@@ -151,11 +151,11 @@ func runOnFork(
 	return err
 }
 
-// removePreviews keeps previews out of the report. They fail no commit, and give way to its Pods.
-func (f *fork) removePreviews(ctx context.Context) error {
+// removeTemporary keeps temporary namespaces out of the report. They fail no commit, and give way to its Pods.
+func (f *fork) removeTemporary(ctx context.Context) error {
 	return f.store.Mutate(ctx, func(tx *state.Txn) {
-		for namespace := range tables.PreviewNamespaces(tx) {
-			plan.RemovePreview(tx, namespace, f.Rules, f.now)
+		for namespace := range tables.TemporaryNamespaces(tx) {
+			plan.RemoveTemporary(tx, namespace, f.Rules, f.now)
 		}
 	})
 }
@@ -176,7 +176,7 @@ func (m *memoryLog) Append(_ context.Context, entry []byte) ([]error, error) {
 // already in progress is not caused by the plan.
 func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *effect.Report) error {
 	real := f.store.View()
-	if err := f.removePreviews(ctx); err != nil {
+	if err := f.removeTemporary(ctx); err != nil {
 		return err
 	}
 	// A rollout with very many steps may not finish here. The second call of converge then reports that rollout as

@@ -52,7 +52,10 @@ func commitItem(r state.Reader) Item {
 		}
 		commit := fmt.Sprintf("commit %s of cluster %s", revision.Name, cluster.Name)
 		if !revision.IsRejectedOrHeld() {
-			for _, pin := range revision.Spec.Pins {
+			for _, pin := range tables.LatestRevision(r).Spec.Pins {
+				if pin.IsMissing() {
+					return missingProjectItem(r, pin.Name())
+				}
 				commit += fmt.Sprintf(", %s at %s", pin.Name(), display.ShortCommit(pin.Commit))
 			}
 			return item.with(Back, commit)
@@ -69,6 +72,18 @@ func commitItem(r state.Reader) Item {
 		return item.with(Waiting, cluster.Status.Waiting.String())
 	}
 	return item.with(Waiting, cmp.Or(cluster.Status.Error, "reading the manifests"))
+}
+
+func missingProjectItem(r state.Reader, project string) Item {
+	item, status := Item{Name: "repository"}, tables.StatusOf(r, project)
+	head, _ := tables.RevisionOf(r, project, status.Head)
+	if head == nil {
+		return item.with(Waiting, "waiting for "+project+": "+cmp.Or(status.Error, "reading its repository"))
+	}
+	for _, problem := range head.Status.Problems {
+		item.Details = append(item.Details, problem.Text())
+	}
+	return item.with(Missing, "commit "+display.ShortCommit(status.Head)+" of "+project+" is rejected")
 }
 
 func buildItem(b *object.Build) Item {

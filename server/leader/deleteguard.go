@@ -74,7 +74,8 @@ func findOrphanedWorkloads(view state.Reader) orphanedWorkloads {
 	found := orphanedWorkloads{all: map[string]bool{}, orphaned: map[string]bool{}}
 	byNamespace := selectors(view)
 	for pod := range state.List[*corev1.Pod](view, "") {
-		if pod.Spec.NodeName == "" || !podcontrol.Active(pod) || object.IsPreview(pod) {
+		isExempt := object.SettingsOf(pod).Temporary || tables.IsMissing(view, pod.Namespace)
+		if pod.Spec.NodeName == "" || !podcontrol.Active(pod) || isExempt {
 			continue
 		}
 		workload := pod.Namespace + "/" + workloadOf(pod)

@@ -309,15 +309,10 @@ func TestChecksApplyToEachFollowedRepository(t *testing.T) {
 func TestP18RebuildTakesTheHeadsOfFollowedRepositories(t *testing.T) {
 	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
 		blog.wantRunning(blog.release("echo compiled"))
-		blog.pushProject("build:", "biuld:")
-		must(t, os.Rename(blog.dir, blog.dir+"-away"))
+		head := blog.head.String()
 		c.rebuild()
-		blog.wantRunning("")
-		servertest.ExpectTexts(t, "the status", fmt.Sprint(tables.StatusOf(c.view(), "").Waiting), "waiting for blog")
-		must(t, os.Rename(blog.dir+"-away", blog.dir))
-		c.awaitPhase(object.RevisionRejected)
-		blog.wantRunning(blog.pushProject("", ""))
-		c.awaitPhase(object.RevisionConverged)
+		blog.wantRunning(head)
+		c.expectOutput("ps -n blog", head[:7])
 	})
 }
 

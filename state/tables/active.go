@@ -23,6 +23,11 @@ func LatestRevision(r state.Reader) *object.Revision {
 	return cmp.Or(latest, &object.Revision{})
 }
 
+// IsMissing reports whether a namespace is that of a missing project. See object.Pin.IsMissing.
+func IsMissing(r state.Reader, namespace string) bool {
+	return LatestRevision(r).Spec.Pin(namespace).IsMissing()
+}
+
 // ActiveRevision returns the revision of a repository's running commit. submodule is "" for the cluster's repository.
 // The result is empty if there is none, as for a commit that came with one of the cluster's repository.
 func ActiveRevision(r state.Reader, submodule string) *object.Revision {

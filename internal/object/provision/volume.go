@@ -56,19 +56,19 @@ const EphemeralAnnotation = "mainstay.dev/ephemeral"
 
 // IsEphemeral reports whether a claim's data is deleted with the claim, and is neither backed up nor moved.
 func IsEphemeral(claim *corev1.PersistentVolumeClaim) bool {
-	return claim.Annotations[EphemeralAnnotation] == "true" || object.IsPreview(claim)
+	return claim.Annotations[EphemeralAnnotation] == "true" || object.SettingsOf(claim).EphemeralVolumes
 }
 
-// PreviewAttribute of a local volume is the namespace of the preview that it was created for. Nodes keep attributes,
-// so it outlives a rebuild.
-const PreviewAttribute = "mainstay.dev/preview"
+// EphemeralAttribute of a local volume is the namespace with EphemeralVolumes that it was created for. Nodes keep
+// attributes, so the attribute outlives a rebuild.
+const EphemeralAttribute = "mainstay.dev/preview"
 
-// IsOfPreview reports whether a volume was created for a preview, and has not been given to another project.
-func IsOfPreview(volume *corev1.PersistentVolume) bool {
+// IsOfEphemeralNamespace reports whether a volume has the EphemeralAttribute, and still belongs to that namespace.
+func IsOfEphemeralNamespace(volume *corev1.PersistentVolume) bool {
 	if !IsProvisionedVolume(volume) || volume.Spec.ClaimRef == nil {
 		return false
 	}
-	namespace := volume.Spec.CSI.VolumeAttributes[PreviewAttribute]
+	namespace := volume.Spec.CSI.VolumeAttributes[EphemeralAttribute]
 	return namespace != "" && namespace == volume.Spec.ClaimRef.Namespace
 }
 

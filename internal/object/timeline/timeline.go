@@ -32,7 +32,7 @@ func wasRestoredAfter(r, other *object.Revision) bool {
 // Of returns the revisions of one repository: a followed submodule, or the cluster's for "". A submodule's first commit
 // comes with a revision of the cluster's repository, so a copy of that stands for it.
 func Of(submodule string, revisions []*object.Revision) (own []*object.Revision) {
-	isKnown := map[string]bool{"": true}
+	isKnown := map[string]bool{"": true, object.NoCommit: true}
 	for _, r := range revisions {
 		if r.Spec.Submodule == submodule {
 			own, isKnown[r.Spec.Commit] = append(own, r), true

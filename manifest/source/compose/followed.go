@@ -105,9 +105,16 @@ func (p *Project) whyForeign(r convert.Resource, projects []*Project) string {
 
 // whyOmitted returns the note on a followed project that stays as it runs, or nil.
 func whyOmitted(scope *source.Scope, app *source.Application) *object.Problem {
-	if !app.IsFollowed() || !slices.Contains(scope.Omitted, path.Base(app.Submodule)) {
+	var why string
+	switch {
+	case !app.IsFollowed():
+		return nil
+	case scope.Remotes.IsMissing(app.Submodule):
+		why = "the cluster has had no usable commit of its repository"
+	case slices.Contains(scope.Omitted, path.Base(app.Submodule)):
+		why = "it cannot be deployed with the cluster's present settings"
+	default:
 		return nil
 	}
-	const text = "stays as it runs, because it cannot be deployed with the cluster's present settings"
-	return new(app.Object.Problem(object.CodeSkipped, "", text))
+	return new(app.Object.Problem(object.CodeSkipped, "", "stays as it runs, because "+why))
 }

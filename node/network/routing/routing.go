@@ -164,7 +164,7 @@ var errStoreChanged = errors.New("the server sent an update from a different sto
 // runPollLoop asks servers for changes and passes them to runSyncLoop, one at a time.
 func (f *Follower) runPollLoop(ctx context.Context) error {
 	var delay time.Duration
-	req := nodeproto.NetworkRequest{Node: f.cfg.Node, Wait: nodeproto.JitteredWait(pollWait)}
+	req := nodeproto.NetworkRequest{Node: f.cfg.Node, Wait: nodeproto.JitteredWait(pollWait), KeepsMissing: true}
 	req.Store, req.After = f.position()
 	for ctx.Err() == nil {
 		resp, err := f.cfg.Client.Network(ctx, req)
