@@ -19,8 +19,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// maxNetworkLog is how many changes of the network are kept. An agent that has missed more gets the whole network.
-const maxNetworkLog = 16 << 10
+// As many changes of the network are kept as the store has objects, within these limits. An agent that has missed more
+// gets the whole network, which is no larger.
+const (
+	minNetworkLog = 1 << 10
+	maxNetworkLog = 16 << 10
+)
 
 const (
 	// pausePerNode is how much each node adds to the pause between responses: twice the time needed to serve one poll.

@@ -69,8 +69,8 @@ func (v *networkView) next(snap *state.Snapshot, changes []networkChange) *netwo
 	for _, c := range changes {
 		newest = max(newest, c.version)
 	}
-	if len(log) > 2*maxNetworkLog {
-		trimmed := log[:len(log)-maxNetworkLog]
+	if kept := min(max(snap.ObjectCount(), minNetworkLog), maxNetworkLog); len(log) > 2*kept {
+		trimmed := log[:len(log)-kept]
 		for _, c := range trimmed {
 			floor = max(floor, c.version)
 		}

@@ -27,6 +27,7 @@ const (
 	deletedAfterGC = maxDeleted * 9 / 10
 	// followInterval is how often the index reads the feed while nobody asks. The feed keeps changes much longer.
 	followInterval = time.Second
+	expiryInterval = time.Hour
 	feedBatchSize  = 256
 )
 
@@ -50,6 +51,7 @@ type Index struct {
 	terminating map[types.UID]podlog.Pod // as they were before their deletion began; guarded by mu
 	deleted     map[types.UID]podlog.Pod // guarded by mu
 	asked       map[string]answer        // by node; guarded by mu
+	expiredAt   time.Time                // when dropExpired last ran; guarded by mu
 }
 
 // New returns an Index.
@@ -105,9 +107,18 @@ func (x *Index) record(c state.Change[*corev1.Pod], now time.Time) {
 			before = podlog.Describe(c.Old, now)
 		}
 		delete(x.terminating, c.Old.UID)
+		x.dropExpired(now)
 		x.add(before.Ended(c.Old, now))
 	case c.Old.DeletionTimestamp == nil && c.New.DeletionTimestamp != nil:
 		x.terminating[c.Old.UID] = podlog.Describe(c.Old, now)
+	}
+}
+
+// dropExpired forgets the Pods whose logs are gone, at most once in expiryInterval. The caller holds mu.
+func (x *Index) dropExpired(now time.Time) {
+	if now.Sub(x.expiredAt) >= expiryInterval {
+		maps.DeleteFunc(x.deleted, func(_ types.UID, p podlog.Pod) bool { return p.Expired(now) })
+		x.expiredAt = now
 	}
 }
 
