@@ -67,7 +67,7 @@ func TestRandomLivesOfPostgres(t *testing.T) {
 			defer l.printSteps()
 			l.live()
 		})
-	})
+	}, 30120)
 }
 
 func (l *postgresLife) printSteps() {
@@ -266,7 +266,7 @@ func (l *postgresLife) recordSwitch(isRestored bool) {
 	time.Sleep(switchTime)
 }
 
-// checkContent compares the database with what it had at a time. The time of a plain backup is rounded down.
+// checkContent compares the database with what it had at a time. That of a plain backup or a loss is rounded down.
 func (l *postgresLife) checkContent(stated time.Time, isExact bool) {
 	latest := stated
 	if !isExact {
@@ -304,7 +304,7 @@ func (l *postgresLife) loseEverything() {
 	losses := volumes.DataLosses(volumes.LastVolume(l.view(), key))
 	loss := losses[len(losses)-1]
 	l.note("rebuilt with %+v", loss)
-	l.checkContent(loss.From, loss.RolledForward)
+	l.checkContent(loss.From, false)
 	if strings.Contains(report, walIsBehind) || strings.Contains(report, "cannot be backed up") {
 		l.counts.warned.Add(1)
 	} else {

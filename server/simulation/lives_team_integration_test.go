@@ -36,7 +36,7 @@ func TestRandomLivesOfATeam(t *testing.T) {
 			}
 			l.finish()
 		})
-	}, 10033, 10301, 10367, 10396)
+	}, 10033, 10301, 10367, 10396, 30021, 30073, 30117)
 }
 
 const (
@@ -119,6 +119,7 @@ type teamLife struct {
 	pulling    atomic.Value            // the image that the registry's fault delays
 	unhealthy  sync.Map                // the images whose healthcheck fails
 	numbers    int                     // of releases and pull requests
+	rebuilds   []time.Time
 
 	mu          sync.Mutex
 	migrated    map[int]bool // the releases whose migration has started; guarded by mu
