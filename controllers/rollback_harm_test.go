@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 const (
@@ -144,4 +145,26 @@ func TestP18VolumesOfAnImageCountOnlyIfTheNodeReportsThem(t *testing.T) {
 			r.mustHaveReturnedTo("r1")
 		}
 	}
+}
+
+func TestP15FixIsNotBlamedForTheCrashesOfThePreviousCommit(t *testing.T) {
+	web := func(image string) string { return singleton("web", "Recreate", image, noData) }
+	r := newRepoWithRollback(t, web("old:8080"))
+	r.commit(web("new:8080"))
+	setConditions := func(conditions ...corev1.NodeCondition) {
+		statetest.Update(t, r.store, func(tx *state.Txn) {
+			node, _ := state.Get[*corev1.Node](tx, state.Key{Name: "n1"})
+			node = node.DeepCopy()
+			node.Status.Conditions = append(nodeThatIsReady("n1").Status.Conditions, conditions...)
+			tx.SetStatus(node)
+		})
+	}
+	setConditions(corev1.NodeCondition{Type: object.PullCondition}) // the rollout waits for its image
+	r.commit(web("fixed:8080"))
+	r.crashLoop("new:8080", corev1.ConditionFalse)
+	r.mustHavePhase(object.RevisionActive, "not yet on node n1")
+	setConditions()
+	r.advanceClock(time.Minute)
+	r.advanceClock(time.Minute)
+	r.mustHavePhase(object.RevisionConverged)
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
@@ -108,9 +109,19 @@ func upToDatePods(r state.Reader, workload object.Object) iter.Seq[*corev1.Pod] 
 			return
 		}
 		for pod, owner := range tables.PodsOf(r, workload) {
-			if object.IsUpToDate(workload, owner, pod) && !yield(pod) {
+			if isUpToDate(workload, owner, pod) && !yield(pod) {
 				return
 			}
 		}
 	}
+}
+
+// isUpToDate is like object.IsUpToDate, but false while a Deployment has no Pod of its template, as when it waits for
+// an image. Its newest rollout is then that of an earlier commit, whose crashes say nothing about this one.
+func isUpToDate(workload, owner object.Object, pod *corev1.Pod) bool {
+	d, isDeployment := workload.(*appsv1.Deployment)
+	if isDeployment && (d.Status.ObservedGeneration < d.Generation || d.Status.UpdatedReplicas == 0) {
+		return false
+	}
+	return object.IsUpToDate(workload, owner, pod)
 }

@@ -29,7 +29,7 @@ func explainWorstPod(r state.Reader, workload object.Object) string {
 	var found *corev1.Pod
 	examined := 0
 	for pod, owner := range tables.PodsOf(r, workload) {
-		if !blocksRollout(pod) || !object.IsUpToDate(workload, owner, pod) {
+		if !blocksRollout(pod) || !isUpToDate(workload, owner, pod) {
 			continue
 		}
 		examined++
