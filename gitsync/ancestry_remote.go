@@ -11,6 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/storage/memory"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
 // maxHistoryBytes is enough for 100 000 commits without their trees.
@@ -65,7 +66,7 @@ func (s *remoteRepository) commitsAfter(
 	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
 	defer cancel()
 	commits := memory.NewStorage()
-	request := packRequest{wants: tips, haves: []plumbing.Hash{old}, commitsOnly: true}
+	request := gitclient.Request{Wants: tips, Haves: []plumbing.Hash{old}, CommitsOnly: true}
 	err := s.download(ctx, request, func(pack io.Reader, _ []plumbing.Hash) error {
 		return packfile.UpdateObjectStorage(commits, io.LimitReader(pack, maxHistoryBytes))
 	})

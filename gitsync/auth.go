@@ -3,36 +3,50 @@ package gitsync
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
-	"github.com/go-git/go-git/v5/plumbing/transport"
-	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
-// httpAuth returns the credentials for http(s), nil if none are configured: a public repository needs none.
-func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
+// dial starts git-upload-pack on the host. version2URL is gitclient.HTTP.Version2URL. The caller must close the result.
+func (s *remoteRepository) dial(
+	ctx context.Context, version gitclient.Version, version2URL string,
+) (_ *gitclient.Conn, err error) {
+	if s.location.kind == transportSSH {
+		return s.dialSSH(ctx, version)
+	}
+	remote := gitclient.HTTP{URL: s.location.httpURL(), Transport: http.DefaultTransport, Version2URL: version2URL}
+	if s.guard != nil {
+		remote.Transport = s.guard.transport()
+	}
+	if remote.User, remote.Password, err = s.login(); err != nil {
+		return nil, &unreachableError{err}
+	}
+	return gitclient.DialHTTP(ctx, remote, version)
+}
+
+// login returns the credentials for http(s). The password is "" if none is configured: a public repository needs none.
+func (s *remoteRepository) login() (user, password string, _ error) {
 	token := s.Token.Reveal()
 	if s.TokenFile != "" {
 		text, err := os.ReadFile(s.TokenFile)
 		if err != nil {
-			return nil, fmt.Errorf("read the token for %s: %w", s.location, err)
+			return "", "", fmt.Errorf("read the token: %w", err)
 		}
 		token = strings.TrimSpace(string(text))
 	}
-	user := s.location.user
+	user = s.location.user
 	name, rest, hasColon := strings.Cut(token, ":")
 	s.isTokenAmbiguous = hasColon && (user == "" || user == name)
 	if s.isTokenAmbiguous && !s.isTokenWhole {
@@ -42,68 +56,47 @@ func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
 	if token == "" {
 		token, user = user, "" // https://TOKEN@host/path
 	}
-	if token == "" {
-		return nil, nil
-	}
-	return &githttp.BasicAuth{Username: cmp.Or(user, remote.TokenUser(s.location.host)), Password: token}, nil
+	return cmp.Or(user, remote.TokenUser(s.location.host)), token, nil
 }
 
-// connectSSH prepares a connection whose host key is always checked against known_hosts. go-git sets no deadline for
-// the SSH handshake, so go-git is pointed at a local relay, which closes when ctx is done.
-func (s *remoteRepository) connectSSH(ctx context.Context) (connection, error) {
+func (s *remoteRepository) dialSSH(ctx context.Context, version gitclient.Version) (_ *gitclient.Conn, err error) {
 	host, port := s.location.host, "22"
 	if h, p, err := net.SplitHostPort(s.location.host); err == nil {
 		host, port = h, p
 	}
-	target := net.JoinHostPort(strings.Trim(host, "[]"), port)
-	auth, err := s.sshAuth(target)
-	if err != nil {
-		return connection{}, err
+	remote := gitclient.SSH{
+		Address: net.JoinHostPort(strings.Trim(host, "[]"), port),
+		Path:    s.location.path,
+		User:    cmp.Or(s.location.user, "git"),
+		Dial:    new(net.Dialer).DialContext,
 	}
-	relayed, stop, err := startRelay(ctx, target)
-	if err != nil {
-		return connection{}, err
+	if s.guard != nil {
+		remote.Dial = s.guard.rule.Dial
 	}
-	return connection{
-		url:       "git@" + relayed + ":" + s.location.path,
-		auth:      auth,
-		close:     stop,
-		relayAddr: relayed,
-	}, nil
+	if remote.KnownHosts, err = s.hostKeys(); err != nil {
+		return nil, &unreachableError{err}
+	}
+	if remote.Keys, err = s.sshKeys(); err != nil {
+		return nil, &unreachableError{err}
+	}
+	return gitclient.DialSSH(ctx, remote, version)
 }
 
-// sshAuth returns an auth method that verifies the host key. It uses the key file, or the SSH agent if there is no key
-// file.
-func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
-	user := cmp.Or(s.location.user, "git")
-	hosts, err := s.hostKeys()
-	if err != nil {
-		return nil, err
-	}
-	check := hosts.HostKeyCallback()
-	helper := gitssh.HostKeyCallbackHelper{
-		// Only ask for the key types in known_hosts: a host with several keys might present one that is not listed.
-		HostKeyAlgorithms: hosts.HostKeyAlgorithms(target),
-		// The connection goes through the relay, but the key belongs to the host behind it.
-		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
-			return check(target, &net.TCPAddr{IP: net.IPv4zero}, key)
-		},
-	}
+// sshKeys returns the key in the key file, or those of the SSH agent if there is no key file.
+func (s *remoteRepository) sshKeys() ([]ssh.Signer, error) {
 	file := s.keyFile()
 	if file == "" {
-		agent, err := gitssh.NewSSHAgentAuth(user)
+		agent, err := gitssh.NewSSHAgentAuth("git")
 		if err != nil {
-			return nil, fmt.Errorf("%s: no SSH key: configure one, or run ssh-agent: %w", s.location, err)
+			return nil, fmt.Errorf("no SSH key: configure one, or run ssh-agent: %w", err)
 		}
-		agent.HostKeyCallbackHelper = helper
-		return agent, nil
+		return agent.Callback()
 	}
-	keys, err := gitssh.NewPublicKeysFromFile(user, file, "")
+	keys, err := gitssh.NewPublicKeysFromFile("", file, "")
 	if err != nil {
-		return nil, fmt.Errorf("%s: read the SSH key %s: %w", s.location, file, err)
+		return nil, fmt.Errorf("read the SSH key %s: %w", file, err)
 	}
-	keys.HostKeyCallbackHelper = helper
-	return keys, nil
+	return []ssh.Signer{keys.Signer}, nil
 }
 
 // hostKeys reads the configured known_hosts file or, if there is none, the files that ssh reads by default.
@@ -121,13 +114,13 @@ func (s *remoteRepository) hostKeys() (*knownhosts.HostKeyDB, error) {
 		}
 	}
 	if len(existing) == 0 {
-		return nil, fmt.Errorf("%s: host keys are always checked, but there is no known_hosts (tried %s): "+
+		return nil, fmt.Errorf("host keys are always checked, but there is no known_hosts (tried %s): "+
 			"create one with `ssh-keyscan`, and verify the key against the published fingerprint",
-			s.location, strings.Join(files, ", "))
+			strings.Join(files, ", "))
 	}
 	db, err := knownhosts.NewDB(existing...)
 	if err != nil {
-		return nil, fmt.Errorf("%s: read known_hosts: %w", s.location, err)
+		return nil, fmt.Errorf("read known_hosts: %w", err)
 	}
 	return db, nil
 }
@@ -141,51 +134,13 @@ func (s *remoteRepository) keyFile() string {
 	if err != nil {
 		return ""
 	}
-	for _, name := range []string{"id_ed25519", "id_ecdsa", "id_rsa"} {
+	for _, name := range gitclient.DefaultKeyFiles {
 		file := filepath.Join(home, ".ssh", name)
 		if _, err := os.Stat(file); err == nil {
 			return file
 		}
 	}
 	return ""
-}
-
-// startRelay listens on a loopback port and forwards one connection to target, until ctx is done, one side closes
-// or stop is called. stop waits for the relay's goroutines to exit.
-func startRelay(ctx context.Context, target string) (addr string, stop func(), err error) {
-	upstream, err := dialTCP(ctx, target)
-	if err != nil {
-		return "", nil, &unreachableError{fmt.Errorf("connect to %s: %w", target, err)}
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", nil, errors.Join(fmt.Errorf("relay to %s: %w", target, err), upstream.Close())
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() {
-		<-ctx.Done()
-		listener.Close()
-		upstream.Close()
-	})
-	running.Go(func() {
-		defer cancel()
-		conn, err := listener.Accept()
-		if err != nil {
-			return
-		}
-		listener.Close()
-		context.AfterFunc(ctx, func() { conn.Close() })
-		running.Go(func() {
-			defer cancel()
-			_, _ = io.Copy(upstream, conn)
-		})
-		_, _ = io.Copy(conn, upstream)
-	})
-	return listener.Addr().String(), func() {
-		cancel()
-		running.Wait()
-	}, nil
 }
 
 // sshRemedy returns what to do about an SSH error, "" for any other error.
@@ -197,13 +152,8 @@ func sshRemedy(err error) string {
 	case strings.Contains(text, "key is unknown"), strings.Contains(text, "no common algorithm for host key"):
 		return "; the host key is not in known_hosts: " +
 			"add it with `ssh-keyscan`, and verify it against the published fingerprint"
-	case strings.Contains(text, "unable to authenticate"):
+	case gitclient.IsKeyRefused(err):
 		return "; the server does not accept the key"
 	}
 	return ""
-}
-
-func isNetworkError(err error) bool {
-	var network net.Error
-	return errors.As(err, &network) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
 }

@@ -249,11 +249,6 @@ func (l location) httpURL() string {
 	return (&url.URL{Scheme: l.scheme, Host: l.host, Path: strings.TrimSuffix(l.path, "/")}).String()
 }
 
-// forGoGit returns the URL in the form that go-git needs to request the right path; see goGitPathEncoder.
-func (l location) forGoGit() string {
-	return (&url.URL{Scheme: l.scheme, Host: l.host, Path: goGitPathEncoder.Replace(l.path)}).String()
-}
-
 // canonical returns the same string for every spelling of a repository's location.
 func (l location) canonical() string {
 	if l.kind == transportLocal {

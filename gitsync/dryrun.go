@@ -76,7 +76,7 @@ func (p Proposal) DryRun(
 	_, err = store.Update(ctx, func(tx *state.Txn) error {
 		if tables.Cluster(tx) == nil {
 			outcome.NewCluster = p.NewCluster(object.DeriveClusterID(rootCommit(loaded.commit), f.Path),
-				declaredCluster(loaded.desired))
+				plan.DesiredCluster(loaded.desired))
 			outcome.NewCluster.Status.Branch = p.Branch
 			tx.Create(outcome.NewCluster.DeepCopy())
 		}
@@ -117,15 +117,6 @@ func (p Proposal) unchecked(
 	result.NewCluster = p.NewCluster(object.DeriveClusterID(rootCommit(c.commit), f.Path), declared)
 	result.NewCluster.Status.Branch = p.Branch
 	return result, err
-}
-
-func declaredCluster(desired []plan.Desired) *object.Cluster {
-	for i := range desired {
-		if cluster, ok := desired[i].Object.(*object.Cluster); ok {
-			return cluster
-		}
-	}
-	return nil
 }
 
 // rootCommit returns the root commit of a history, which does not change as commits are added.

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -188,7 +189,7 @@ func (f *follower) watch(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		f.watching.Store(false)
-		wakeUp(f.wake)
+		wakeup.Send(f.wake)
 		if wait == watchBackoff.First {
 			f.log.Warn("cannot watch repository; polling instead", "err", err, "every", unwatchedPollInterval)
 		}
@@ -203,7 +204,7 @@ func (f *follower) forwardPollRequests(ctx context.Context) error {
 	for {
 		select {
 		case <-f.PollNow:
-			wakeUp(f.wake)
+			wakeup.Send(f.wake)
 			f.submodules.WakeAll()
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -7,8 +7,6 @@ import (
 	"os"
 	"strings"
 
-	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
-
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -106,9 +104,9 @@ func (l location) addressOf(path string) string {
 func (c Config) credentialData(own location) map[string][]byte {
 	data := map[string][]byte{}
 	if own.kind == transportHTTP {
-		auth, _ := (&remoteRepository{Config: c, location: own}).httpAuth()
-		if basic, ok := auth.(*githttp.BasicAuth); ok {
-			data["username"], data["password"] = []byte(basic.Username), []byte(basic.Password)
+		user, password, _ := (&remoteRepository{Config: c, location: own}).login()
+		if password != "" {
+			data["username"], data["password"] = []byte(user), []byte(password)
 		}
 		return data
 	}

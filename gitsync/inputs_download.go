@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -87,7 +88,7 @@ func (d *downloader) start(ctx context.Context, request remote.Request, wake cha
 			next.retryAt = time.Now().Add(remoteBackoff.Delay(next.attempt))
 		}
 		close(next.done)
-		wakeUp(wake)
+		wakeup.Send(wake)
 	})
 	return next
 }

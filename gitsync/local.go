@@ -19,6 +19,7 @@ import (
 	"github.com/go-git/go-git/v5/storage/filesystem/dotgit"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/gitpack"
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
 // objectCacheSize is the memory for unpacked objects. The loader caches decoded manifests, so this cache only has to
@@ -176,7 +177,7 @@ func checkFormat(commonDir string) error {
 	}
 	extensions := cfg.Raw.Section("extensions")
 	if format := extensions.Option("objectFormat"); format != "" && !strings.EqualFold(format, "sha1") {
-		return &objectFormatError{format}
+		return &gitclient.ObjectFormatError{Format: format}
 	}
 	if format := extensions.Option("refStorage"); format != "" && !strings.EqualFold(format, "files") {
 		return fmt.Errorf("the repository stores its refs as %s, which Mainstay cannot read: "+

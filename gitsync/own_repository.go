@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -59,7 +60,7 @@ func (s *ownRepository) compareHistory(_ context.Context, c commit, old plumbing
 // watch implements repository.
 func (s *ownRepository) watch(ctx context.Context, wake chan<- struct{}) error {
 	return state.Watch[*object.GitReference](ctx, s.origin.Store, func() error {
-		wakeUp(wake)
+		wakeup.Send(wake)
 		return nil
 	})
 }

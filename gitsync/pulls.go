@@ -89,16 +89,6 @@ func pullNumber(ref plumbing.ReferenceName) int {
 	return 0
 }
 
-func (s *remoteRepository) listRefs(ctx context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
-	defer cancel()
-	refs, err := s.listAllRefs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return refs.hashes, nil
-}
-
 func (s *localRepository) listRefs(context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
 	repo, err := s.storage()
 	if err != nil {

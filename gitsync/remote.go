@@ -1,20 +1,18 @@
 package gitsync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
-	"strings"
 	"time"
 
-	git "github.com/go-git/go-git/v5"
-	"github.com/go-git/go-git/v5/config"
 	"github.com/go-git/go-git/v5/plumbing"
-	"github.com/go-git/go-git/v5/plumbing/transport"
-	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
+
 	"github.com/mainstay-cluster/mainstay/gitsync/gitcache"
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
 // listRefsTimeout is enough for looking up refs: one exchange of a few kilobytes.
@@ -30,9 +28,10 @@ type remoteRepository struct {
 	timeouts     int             // number of consecutive fetches that timed out
 	tooLarge     plumbing.Hash   // the last commit that did not fit into the cache
 
-	uploadPackURL   string // the URL that serves version 2 of Git's protocol; "" if it is not known
-	lookupSucceeded bool   // lookUpRef has succeeded at least once
-	needsFullList   bool   // lookUpRef does not work with this host, only listAllRefs does
+	// version is the one to ask for. It becomes Version0 if only that works with the host.
+	version         gitclient.Version
+	version2URL     string // see gitclient.HTTP
+	hasUsedVersion2 bool
 
 	isTokenAmbiguous bool // it is either NAME:TOKEN, or a password with a colon
 	isTokenWhole     bool // the host has rejected it as NAME:TOKEN
@@ -51,99 +50,70 @@ func (s *remoteRepository) Close() error {
 // watch implements repository.
 func (s *remoteRepository) watch(context.Context, chan<- struct{}) error { return errNoWatch }
 
-// connection describes how to reach the repository for one operation.
-type connection struct {
-	url       string // for go-git
-	auth      transport.AuthMethod
-	close     func()
-	relayAddr string // SSH only: the address of the relay
-}
-
-func (s *remoteRepository) connect(ctx context.Context) (connection, error) {
-	if s.location.kind == transportSSH {
-		return s.connectSSH(ctx)
-	}
-	auth, err := s.httpAuth()
-	return connection{url: s.location.forGoGit(), auth: auth, close: func() {}}, err
-}
-
 func (s *remoteRepository) head(ctx context.Context, branch string) (head, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
 	defer cancel()
-	if !s.needsFullList {
-		refs, err := s.lookUpRef(ctx, branch)
-		var format *objectFormatError
-		switch {
-		case err == nil:
-			s.lookupSucceeded = true
-			return resolveBranch(branch, cmp.Or(refs.target, refs.guessHeadBranch()), refs.hashes)
-		case errors.As(err, &format):
-			return head{}, fmt.Errorf("%s: %w", s.location, format)
-		case ctx.Err() != nil:
-			return head{}, s.wrapError(ctx, "look up the branch", err)
+	refs, err := s.lookUpRef(ctx, s.version, branch)
+	if errors.Is(err, gitclient.ErrDenied) && s.isTokenAmbiguous {
+		s.isTokenWhole = !s.isTokenWhole
+		refs, err = s.lookUpRef(ctx, s.version, branch)
+	}
+	if err != nil && s.version == gitclient.Version2 && ctx.Err() == nil {
+		refs, err = s.lookUpRef(ctx, gitclient.Version0, branch)
+		if err == nil && !s.hasUsedVersion2 {
+			s.version = gitclient.Version0
 		}
 	}
-	// Fall back to go-git. It is slower because it lists all refs, but it works with more hosts and gives better
-	// errors.
-	refs, err := s.listAllRefs(ctx)
-	if errors.Is(err, errCredentials) && s.isTokenAmbiguous {
-		s.isTokenWhole = !s.isTokenWhole
-		refs, err = s.listAllRefs(ctx)
-	}
 	if err != nil {
-		return head{}, err
+		return head{}, s.wrapError(ctx, "look up the branch", err)
 	}
-	s.needsFullList = !s.lookupSucceeded
-	return resolveBranch(branch, refs.target, refs.hashes)
+	return resolveBranch(branch, refs.HeadBranch(), refs.Hashes)
 }
 
 // lookUpRef asks the host for the wanted ref only. It skips the advertisement if the host is known to speak version 2.
-func (s *remoteRepository) lookUpRef(ctx context.Context, branch string) (*refList, error) {
-	knownURL := s.uploadPackURL
-	s.uploadPackURL = ""
-	upload, err := s.dial(ctx, knownURL)
+func (s *remoteRepository) lookUpRef(
+	ctx context.Context, version gitclient.Version, branch string,
+) (*gitclient.Refs, error) {
+	conn, err := s.dial(ctx, version, s.version2URL)
+	s.version2URL = ""
 	if err != nil {
 		return nil, err
 	}
-	defer upload.close()
+	defer conn.Close()
 	wanted := plumbing.HEAD
 	if branch != "" {
 		wanted = branchRef(branch)
 	}
-	refs, err := upload.findRef(wanted)
-	if err == nil && refs.v2 {
-		s.uploadPackURL = upload.url
+	refs, err := conn.FindRef(wanted)
+	if err == nil && refs.Version == gitclient.Version2 {
+		s.version2URL, s.hasUsedVersion2 = conn.URL, true
 	}
 	return refs, err
 }
 
-// listAllRefs lists every ref on the host, using go-git.
-func (s *remoteRepository) listAllRefs(ctx context.Context) (*refList, error) {
-	ctx = s.guard.attach(ctx)
-	conn, err := s.connect(ctx)
+func (s *remoteRepository) listRefs(ctx context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
+	defer cancel()
+	conn, err := s.dial(ctx, gitclient.Version0, "")
 	if err != nil {
-		return nil, err
+		return nil, s.wrapError(ctx, "list the refs", err)
 	}
-	defer conn.close()
-	remote := git.NewRemote(nil, &config.RemoteConfig{Name: "origin", URLs: []string{conn.url}})
-	list, err := remote.ListContext(ctx, &git.ListOptions{Auth: conn.auth})
-	if err != nil && !errors.Is(err, transport.ErrEmptyRemoteRepository) {
-		return nil, s.wrapError(ctx, "look up the branch", err)
+	defer conn.Close()
+	refs, err := conn.ListRefs()
+	if err != nil {
+		return nil, s.wrapError(ctx, "list the refs", err)
 	}
-	refs := &refList{hashes: map[plumbing.ReferenceName]plumbing.Hash{}}
-	for _, ref := range list {
-		switch {
-		case ref.Name() == plumbing.HEAD && ref.Type() == plumbing.SymbolicReference:
-			refs.target = ref.Target()
-		case ref.Type() == plumbing.HashReference:
-			refs.hashes[ref.Name()] = ref.Hash()
-		}
-	}
-	return refs, nil
+	return refs.Hashes, nil
 }
 
-var errCredentials = errors.New("the server rejected the credentials: check the token or the token file; " +
-	"if the host also checks the name, write NAME:TOKEN")
+func (s *remoteRepository) download(ctx context.Context, request gitclient.Request, receive gitclient.Receiver) error {
+	conn, err := s.dial(ctx, s.version, "")
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return conn.Fetch(request, receive)
+}
 
 // unreachableError is a network or server error. Rebuilding the cache would not fix it.
 type unreachableError struct{ err error }
@@ -157,29 +127,26 @@ func (s *remoteRepository) wrapError(ctx context.Context, operation string, err 
 	if cause := context.Cause(ctx); cause != nil {
 		return &unreachableError{fmt.Errorf("%s: %s: %w", s.location, operation, cause)}
 	}
-	message := strings.TrimRight(withoutUserinfo(err.Error()), ": \r\n") // a host's response follows, if it has one
 	remedy := sshRemedy(err)
 	switch {
-	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
-		return &unreachableError{fmt.Errorf("%s: %s: %s; %w", s.location, operation, message, errCredentials)}
-	case errors.Is(err, transport.ErrRepositoryNotFound):
+	case errors.Is(err, gitclient.ErrDenied):
+		remedy = "; the server rejected the credentials: check the token or the token file; " +
+			"if the host also checks the name, write NAME:TOKEN"
+	case errors.Is(err, gitclient.ErrNotFound):
 		remedy = "; check the URL, and that the credentials have read access"
-	case remedy == "" && !isNetworkError(err) && !isOverloaded(err):
-		return fmt.Errorf("%s: %s: %s", s.location, operation, message)
 	}
-	return &unreachableError{fmt.Errorf("%s: %s: %s%s", s.location, operation, message, remedy)}
+	wrapped := fmt.Errorf("%s: %s: %s%s", s.location, operation, withoutUserinfo(err.Error()), remedy)
+	if remedy != "" || isUnreachable(err) {
+		return &unreachableError{wrapped}
+	}
+	return wrapped
 }
 
-// isOverloaded reports whether a host has responded with a status that asks to try again later.
-func isOverloaded(err error) bool {
-	unexpected, ok := errors.AsType[*plumbing.UnexpectedError](err)
-	if !ok {
-		return false
+// isUnreachable reports whether the network has failed, or the host asks to try again later.
+func isUnreachable(err error) bool {
+	if status, ok := errors.AsType[*gitclient.StatusError](err); ok {
+		return status.Code == http.StatusTooManyRequests || status.Code >= http.StatusInternalServerError
 	}
-	failed, ok := errors.AsType[*githttp.Err](unexpected.Err) // unexpected has no Unwrap method
-	if !ok {
-		return false
-	}
-	status := failed.StatusCode()
-	return status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+	isCutOff := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
+	return isCutOff || errors.As(err, new(net.Error)) || errors.As(err, new(*unreachableError))
 }

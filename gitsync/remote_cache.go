@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/gitcache"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
 const (
@@ -102,12 +103,12 @@ func (s *remoteRepository) fetchEarlier(ctx context.Context, tip head) error {
 		return err
 	}
 	request := s.requestFor(useCache, nil)
-	request.wants = []plumbing.Hash{tip.hash}
+	request.Wants = []plumbing.Hash{tip.hash}
 	if s.fetchRefs(ctx, request) == nil && !s.lacks(wanted) {
 		return nil
 	}
 	request = s.requestFor(rebuildWithHistory, []wantedCommit{wanted}) // some hosts serve only the commits of refs
-	request.haves = nil
+	request.Haves = nil
 	if err := s.fetchRefs(ctx, request); err != nil || !s.lacks(wanted) {
 		return err
 	}
@@ -121,23 +122,23 @@ func (s *remoteRepository) lacks(wanted wantedCommit) bool {
 }
 
 // requestFor returns a request for what the cache lacks.
-func (s *remoteRepository) requestFor(mode cacheMode, wanted []wantedCommit) packRequest {
-	request := packRequest{haves: s.cache.Tips(), thin: true}
+func (s *remoteRepository) requestFor(mode cacheMode, wanted []wantedCommit) gitclient.Request {
+	request := gitclient.Request{Haves: s.cache.Tips(), Thin: true}
 	for _, w := range wanted {
-		request.refs = append(request.refs, w.ref)
+		request.Refs = append(request.Refs, w.ref)
 	}
 	switch {
 	case s.needsHistory:
 	case mode == rebuildWithHistory:
-		request.depth = recentCommits
+		request.Depth = recentCommits
 	default:
-		request.depth = 1
+		request.Depth = 1
 	}
 	return request
 }
 
 // fetchRefs adds the requested pack to the cache.
-func (s *remoteRepository) fetchRefs(ctx context.Context, request packRequest) error {
+func (s *remoteRepository) fetchRefs(ctx context.Context, request gitclient.Request) error {
 	timeout := s.nextFetchTimeout()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %s", timeout))
 	defer cancel()

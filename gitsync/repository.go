@@ -14,6 +14,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
 // repository is a Git repository that commits are read from. Only one goroutine at a time may use it.
@@ -69,7 +70,7 @@ func openRepository(c Config) (repository, error) {
 		return nil, fmt.Errorf("repository %s: no cache directory is configured", loc)
 	}
 	needsHistory := c.Signers != "" // verification walks back to the last verified commit
-	return &remoteRepository{Config: c, location: loc, needsHistory: needsHistory}, nil
+	return &remoteRepository{Config: c, location: loc, needsHistory: needsHistory, version: gitclient.Version2}, nil
 }
 
 // branchRef returns the full name of a branch that is given with or without refs/heads/.

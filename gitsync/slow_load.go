@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -88,7 +89,7 @@ func (f *follower) awaitOtherHead(ctx context.Context, tip head) bool {
 		}
 	}
 	if wasWoken { // run may need it, as for a finished download
-		wakeUp(f.wake)
+		wakeup.Send(f.wake)
 	}
 	return false
 }

@@ -2,11 +2,9 @@ package gitsync
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -118,35 +116,13 @@ func (c Config) removeUnusedCaches(r state.Reader) {
 	}
 }
 
-// hostGuard applies the servers' rule to a host that a commit has named. It travels in the context, because go-git has
-// one HTTP client for the whole program.
+// hostGuard applies the servers' rule to a host that a commit has named.
 type hostGuard struct {
 	rule      netguard.Rule
 	transport func() *netguard.Transport
 }
 
-type hostGuardKey struct{}
-
 func newHostGuard(rule netguard.Rule) *hostGuard {
 	newTransport := func() *netguard.Transport { return rule.Transport(http.DefaultTransport.(*http.Transport)) }
 	return &hostGuard{rule, sync.OnceValue(newTransport)}
-}
-
-// attach accepts a nil guard.
-func (g *hostGuard) attach(ctx context.Context) context.Context {
-	return context.WithValue(ctx, hostGuardKey{}, g)
-}
-
-func transportOf(ctx context.Context) http.RoundTripper {
-	if g, _ := ctx.Value(hostGuardKey{}).(*hostGuard); g != nil {
-		return g.transport()
-	}
-	return http.DefaultTransport
-}
-
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	if g, _ := ctx.Value(hostGuardKey{}).(*hostGuard); g != nil {
-		return g.rule.Dial(ctx, "tcp", address)
-	}
-	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 }

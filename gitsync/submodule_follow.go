@@ -7,6 +7,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -20,7 +21,7 @@ func (f *follower) followSubmodules(ctx context.Context) error {
 		}
 		f.submodules.Wake(isBehind)
 		if isBehind("") {
-			wakeUp(f.wake)
+			wakeup.Send(f.wake)
 		}
 	}
 	return f.submodules.Run(ctx, f.store, func(ctx context.Context, pin object.Pin, wake chan struct{}) {

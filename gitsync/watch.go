@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // maxWatchedDirs is how many directories under refs/heads are watched. Polling finds the changes in any further
@@ -52,7 +54,7 @@ func wakeOnEvents(
 	ticker := time.NewTicker(localPollInterval)
 	defer ticker.Stop()
 	for {
-		wakeUp(wake)
+		wakeup.Send(wake)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -77,14 +79,6 @@ func wakeOnEvents(
 				return fmt.Errorf("%s was replaced", gitDir)
 			}
 		}
-	}
-}
-
-// wakeUp signals wake without blocking.
-func wakeUp(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
 	}
 }
 

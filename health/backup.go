@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -52,7 +53,7 @@ func judgeBackup(in *inputs, b *object.Backup) verdict {
 	if !v.State.IsFailing() {
 		overdueAt := v.recheckAt
 		v = missingBackup(in, b)
-		v.recheckAt = earliest(v.recheckAt, overdueAt)
+		v.recheckAt = times.Sooner(v.recheckAt, overdueAt)
 	}
 	if !v.State.IsFailing() {
 		return v
@@ -98,9 +99,9 @@ func missingBackup(in *inputs, b *object.Backup) verdict {
 	if b.LastGood() != nil || b.Status.Skipped != "" || next == nil {
 		return verdict{}
 	}
-	since := latest(volumes.BoundSince(claim, volume), b.CreationTimestamp.Time)
+	since := times.Later(volumes.BoundSince(claim, volume), b.CreationTimestamp.Time)
 	if !next.After(in.now) {
-		since = latest(since, next.Time)
+		since = times.Later(since, next.Time)
 	}
 	if deadline := since.Add(firstBackupGrace); in.now.Before(deadline) && in.past.reason() != reasonNoBackup {
 		return verdict{recheckAt: deadline}

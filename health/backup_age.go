@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -38,7 +39,7 @@ func judgePromises(subject Ref, b *object.Backup, promises []promise, now time.T
 	for _, p := range promises {
 		isLate := !p.deadline.IsZero() && !now.Before(p.deadline)
 		if !isLate && !p.hasFailed {
-			recheckAt = earliest(recheckAt, p.deadline)
+			recheckAt = times.Sooner(recheckAt, p.deadline)
 			continue
 		}
 		v = newAdvisory(subject, p.reason, p.text, describeCommand(RefOf(b)))

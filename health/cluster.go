@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -82,7 +83,7 @@ func eachRepository(check func(in *inputs, subject Ref, submodule string) verdic
 		var recheckAt time.Time
 		for _, submodule := range tables.StatusOf(in.view, "").Submodules() {
 			v = check(in, subject, submodule)
-			recheckAt = earliest(recheckAt, v.recheckAt)
+			recheckAt = times.Sooner(recheckAt, v.recheckAt)
 			if v.State.IsFailing() {
 				break
 			}

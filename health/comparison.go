@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -150,7 +151,7 @@ func (c *Comparison) SilentPods() (opening, closed []string) {
 		deadline := lastStart(pod).Add(max(listenGrace, usualStartLimit(e)))
 		if s.now.Before(deadline) {
 			opening = append(opening, name+" has not opened a port yet")
-			s.recheckAt = earliest(s.recheckAt, deadline)
+			s.recheckAt = times.Sooner(s.recheckAt, deadline)
 		} else {
 			closed = append(closed, name+" no longer accepts connections: it listens on "+socketsText(pod))
 		}
@@ -170,7 +171,7 @@ func (c *Comparison) lastStartExcept(ignored Ref) time.Time {
 	last := c.activatedAt
 	for workload, start := range c.starts {
 		if workload != ignored {
-			last = latest(last, start)
+			last = times.Later(last, start)
 		}
 	}
 	return last
@@ -208,7 +209,7 @@ func (c *Comparison) addStarts(pods ...*corev1.Pod) {
 	for _, pod := range pods {
 		workload := workloadRefOf(c.snapshot.view, pod)
 		if podstatus.PodReady(pod) && !c.isInCrashLoop(workload, pod) {
-			c.starts[workload] = latest(c.starts[workload], WorkingSince(pod))
+			c.starts[workload] = times.Later(c.starts[workload], WorkingSince(pod))
 		}
 	}
 }
@@ -216,7 +217,7 @@ func (c *Comparison) addStarts(pods ...*corev1.Pod) {
 // WorkingSince returns when a ready Pod became ready, or later opened a port.
 func WorkingSince(pod *corev1.Pod) time.Time {
 	_, opened, _ := listening.Of(pod)
-	return latest(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, opened)
+	return times.Later(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, opened)
 }
 
 // StartDuration returns how long a ready Pod took to start working. It is not known for one that has become ready

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/cluster/netpolicy"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -41,7 +42,7 @@ func judgeConnections(in *inputs, subject Ref) (worst verdict) {
 		return verdict{}
 	}
 	consider := func(v verdict) {
-		order := cmp.Or(compareBools(!v.Advisory, !worst.Advisory), v.State.Compare(worst.State))
+		order := cmp.Or(lists.CompareBools(!v.Advisory, !worst.Advisory), v.State.Compare(worst.State))
 		if v.Reason != "" && (worst.Reason == "" || order > 0) {
 			worst = v
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -36,7 +37,7 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, active [
 	var recheckAt time.Time
 	for _, job := range active {
 		next := activeRun(in, c, runs, job)
-		recheckAt = earliest(recheckAt, next.recheckAt)
+		recheckAt = times.Sooner(recheckAt, next.recheckAt)
 		if next.State.IsFailing() {
 			lost++
 			if lost == 1 {
@@ -50,7 +51,7 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, active [
 			lost++
 		}
 		if due.After(in.now) {
-			recheckAt = earliest(recheckAt, due)
+			recheckAt = times.Sooner(recheckAt, due)
 		}
 		blocker := "concurrencyPolicy Forbid"
 		if composeview.PartOf(c) != nil {
@@ -76,7 +77,7 @@ func activeRun(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, job *bat
 	case v.State.IsFailing() || limit.IsZero():
 		return v
 	case in.now.Before(limit):
-		return verdict{recheckAt: earliest(v.recheckAt, limit)}
+		return verdict{recheckAt: times.Sooner(v.recheckAt, limit)}
 	}
 	return overdueRun(in, RefOf(c), runs, job, pods, limit)
 }
@@ -125,7 +126,7 @@ func blockedAt(in *inputs, pod *corev1.Pod) time.Time {
 	since := pod.CreationTimestamp.Time
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		if c.State.Terminated != nil { // the Pod is between two containers
-			since = latest(since, c.State.Terminated.FinishedAt.Time)
+			since = times.Later(since, c.State.Terminated.FinishedAt.Time)
 		}
 	}
 	return since.Add(creationGrace)
@@ -139,9 +140,9 @@ func overdueAt(c *batchv1.CronJob, runs *cronspec.CronRuns, job *batchv1.Job, po
 	started := workBegan(job, pods)
 	longest, next := assumedRunTime, cronspec.NextRun(c, started)
 	if runs.LongestSeconds > 0 {
-		longest, next = object.Seconds(runs.LongestSeconds), earliest(next, started.Add(maxOverdueWait))
+		longest, next = object.Seconds(runs.LongestSeconds), times.Sooner(next, started.Add(maxOverdueWait))
 	}
-	return latest(started.Add(overdueFactor*longest), next).Add(overdueGrace)
+	return times.Later(started.Add(overdueFactor*longest), next).Add(overdueGrace)
 }
 
 // workBegan returns when a Job began to run. The time for which its first attempt was blocked does not count.
@@ -152,14 +153,14 @@ func workBegan(job *batchv1.Job, pods []*corev1.Pod) time.Time {
 		for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 			retried = retried || c.RestartCount > 0
 			if c.State.Running != nil {
-				began = earliest(began, c.State.Running.StartedAt.Time)
+				began = times.Sooner(began, c.State.Running.StartedAt.Time)
 			}
 		}
 	}
 	if retried {
 		return job.CreationTimestamp.Time
 	}
-	return latest(job.CreationTimestamp.Time, began)
+	return times.Later(job.CreationTimestamp.Time, began)
 }
 
 func overdueRun(

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -360,19 +361,9 @@ func (x *expecter) revisionOf(subject Ref) string {
 func (x *expecter) linesOf(subject Ref) (lines []string) {
 	for _, cause := range x.causes[subject] {
 		if len(lines) < maxLines {
-			lines = appendNew(lines, x.edits[object.Subject(cause)]()...)
+			lines = lists.AppendNew(lines, x.edits[object.Subject(cause)]()...)
 		}
 	}
-	lines = appendNew(lines, x.inherited[subject].Lines...)
+	lines = lists.AppendNew(lines, x.inherited[subject].Lines...)
 	return lines[:min(len(lines), maxLines)]
-}
-
-// appendNew appends the items that a list does not have yet.
-func appendNew[T comparable](list []T, items ...T) []T {
-	for _, item := range items {
-		if !slices.Contains(list, item) {
-			list = append(list, item)
-		}
-	}
-	return list
 }

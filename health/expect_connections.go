@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -67,7 +68,7 @@ func (x *expecter) addConnectionsOf(workload Ref, template *corev1.PodTemplateSp
 	}
 	for svc, v := range connectionsFrom(x.before.inputs, workload) {
 		if v.Reason == "" {
-			e.Uses = appendNew(e.Uses, state.KeyOf(svc).String())
+			e.Uses = lists.AppendNew(e.Uses, state.KeyOf(svc).String())
 		}
 	}
 	if len(e.Uses) > 0 {

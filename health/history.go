@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 )
 
 const (
@@ -138,7 +139,7 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 			v.Check = asFlapping(h.check)
 			v.RecoveredAt = h.betterSince
 		}
-		v.recheckAt = earliest(stableAt, v.recheckAt)
+		v.recheckAt = times.Sooner(stableAt, v.recheckAt)
 		return v
 	}
 	h.improvedAt, h.stablePeriod, h.betterSince = h.betterSince, 0, time.Time{}

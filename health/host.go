@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/gateway"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -57,7 +58,7 @@ func backendsByService(routes map[Ref]*route) map[Ref][]backend {
 	byService := map[Ref][]backend{}
 	for _, r := range routes {
 		for _, b := range r.backends {
-			byService[b.service] = appendNew(byService[b.service], b)
+			byService[b.service] = lists.AppendNew(byService[b.service], b)
 		}
 	}
 	return byService
@@ -98,12 +99,12 @@ func addUnservedRoutes(view state.Reader, routes map[Ref]*route) {
 }
 
 func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
-	r.ports = appendNew(r.ports, host.Port)
+	r.ports = lists.AppendNew(r.ports, host.Port)
 	for _, b := range backends {
 		service := Ref{Kind: kindService, Namespace: b.Namespace, Name: b.Service}
 		if b.Service != "" && b.Weight > 0 {
-			r.services = appendNew(r.services, service)
-			r.backends = appendNew(r.backends, backend{service, b.Port, b.PortName})
+			r.services = lists.AppendNew(r.services, service)
+			r.backends = lists.AppendNew(r.backends, backend{service, b.Port, b.PortName})
 		}
 	}
 	if host.TLS != nil && r.certificates == nil {

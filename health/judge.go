@@ -185,12 +185,4 @@ func withDetail(text, detail string) string {
 	return text + ": " + string(runes)
 }
 
-// earliest returns the earlier of two times. The zero time means never.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
 func formatDate(t time.Time) string { return t.UTC().Format("2 January 2006") }

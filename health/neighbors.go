@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 )
 
 // Neighbors describes the other workloads that a Pod may need.
@@ -41,7 +42,7 @@ func (c *Comparison) AllNeighbors(workload object.Object, pod *corev1.Pod) Neigh
 			continue
 		}
 		lastStart, isUnready := c.startOf(other)
-		n.LastStart, n.AreUnready = latest(n.LastStart, lastStart), n.AreUnready || isUnready
+		n.LastStart, n.AreUnready = times.Later(n.LastStart, lastStart), n.AreUnready || isUnready
 	}
 	return n
 }
@@ -54,7 +55,7 @@ func (c *Comparison) startOf(workload object.Object) (last time.Time, isUnready 
 		case c.isInCrashLoop(RefOf(workload), pod):
 			return time.Time{}, false
 		case podstatus.PodReady(pod):
-			last, hasReady = latest(last, WorkingSince(pod)), true
+			last, hasReady = times.Later(last, WorkingSince(pod)), true
 		case !podstatus.PodFinished(pod):
 			isUnready = true
 		}
@@ -96,14 +97,14 @@ func (c *Comparison) openingUntil(workload Ref) (until time.Time) {
 	s := c.snapshot
 	for _, dependency := range s.checkOf(workload).DependsOn {
 		if svc, ok := objectOf(s.view, dependency).(*corev1.Service); ok {
-			until = latest(until, firstPortDeadline(backendsOf(s.inputs, svc), creationGrace))
+			until = times.Later(until, firstPortDeadline(backendsOf(s.inputs, svc), creationGrace))
 		}
 	}
 	for _, e := range c.baseline.Expected {
 		other := Ref(e.Subject)
 		mayListen := isLongRunning(other) && (e.New || len(e.Opened) > 0)
 		if mayListen && other != workload {
-			until = latest(until, firstPortDeadline(readyPodsOf(s.inputs, other, nil), readinessGrace))
+			until = times.Later(until, firstPortDeadline(readyPodsOf(s.inputs, other, nil), readinessGrace))
 		}
 	}
 	return until
@@ -113,7 +114,7 @@ func (c *Comparison) openingUntil(workload Ref) (until time.Time) {
 func firstPortDeadline(pods []*corev1.Pod, grace time.Duration) (until time.Time) {
 	for _, pod := range pods {
 		if isSilent(pod) {
-			until = latest(until, lastStart(pod).Add(grace))
+			until = times.Later(until, lastStart(pod).Add(grace))
 		}
 	}
 	return until

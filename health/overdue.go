@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -72,7 +73,7 @@ func judgeRenewal(in *inputs, c *certapi.ManagedCertificate) verdict {
 	}
 	late := newAdvisory(subject, reasonOverdue, "the renewal of "+subject.String()+" is overdue", command)
 	v := failIfOverdue(in, renewAt.Time, min(expires.Sub(renewAt.Time)/2, maxRenewalGrace), late)
-	v.recheckAt = earliest(v.recheckAt, expires.Time)
+	v.recheckAt = times.Sooner(v.recheckAt, expires.Time)
 	return v
 }
 

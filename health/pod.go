@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -94,7 +95,7 @@ func classifyPod(pod *corev1.Pod) podHealth {
 	case severity == podproblem.NotReady:
 		h.reason, h.deadline = reasonNotReady, readinessDeadline(pod)
 	default:
-		scheduled := latest(created, podstatus.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time)
+		scheduled := times.Later(created, podstatus.PodCondition(pod, corev1.PodScheduled).LastTransitionTime.Time)
 		h.reason, h.deadline = reasonSlowStart, scheduled.Add(creationGrace)
 	}
 	return h
@@ -105,17 +106,10 @@ func lastStart(pod *corev1.Pod) time.Time {
 	last := pod.CreationTimestamp.Time
 	for i := range pod.Status.ContainerStatuses {
 		if running := pod.Status.ContainerStatuses[i].State.Running; running != nil {
-			last = latest(last, running.StartedAt.Time)
+			last = times.Later(last, running.StartedAt.Time)
 		}
 	}
 	return last
-}
-
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // crashedContainer returns a container that has exited unexpectedly and is not ready again, or nil.
@@ -276,7 +270,7 @@ func updateDeadline(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 	case h.state == Healthy && hasPendingUpdate(pod):
 		return in.now.Add(creationGrace) // the old container still serves
 	case isRestarting:
-		return latest(readinessDeadline(pod), h.since.Add(readinessGrace))
+		return times.Later(readinessDeadline(pod), h.since.Add(readinessGrace))
 	}
 	return time.Time{}
 }

@@ -15,11 +15,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -135,7 +137,7 @@ func judgePorts(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (worst verd
 		if v.Reason != "" {
 			failing = append(failing, port.Port)
 		}
-		recheckAt := earliest(worst.recheckAt, v.recheckAt)
+		recheckAt := times.Sooner(worst.recheckAt, v.recheckAt)
 		if v.State.Compare(worst.State) > 0 {
 			worst = v
 		}
@@ -249,7 +251,7 @@ func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
 	case len(opened) == 0 || len(opened) < len(expected.Opened):
 		return slowest
 	case len(expected.Opened) > 0, !isAffected && predatesCommit(in, pod):
-		return earliest(slowest, latest(started.Add(usualStartLimit(expected)), since.Add(listenGrace)))
+		return times.Sooner(slowest, times.Later(started.Add(usualStartLimit(expected)), since.Add(listenGrace)))
 	}
 	return started.Add(readinessGrace)
 }
@@ -258,7 +260,7 @@ func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
 func openedPorts(pod *corev1.Pod) (ports []int32) {
 	sockets, _, _ := listening.Of(pod)
 	for _, socket := range sockets {
-		ports = appendNew(ports, int32(socket.Port()))
+		ports = lists.AppendNew(ports, int32(socket.Port()))
 	}
 	return ports
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -27,7 +28,7 @@ func judgeQueue(in *inputs, subject Ref, submodule string) (v verdict) {
 			continue
 		}
 		if deadline := q.Since.Add(grace); in.now.Before(deadline) {
-			v.recheckAt = earliest(v.recheckAt, deadline)
+			v.recheckAt = times.Sooner(v.recheckAt, deadline)
 			continue
 		}
 		const format = "commit %s is not deployed, because %s. Check your CI and spec.checks, or %s"

@@ -12,6 +12,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 )
 
 // maxDepth limits how far dependencies are followed. Real chains have at most a dozen subjects.
@@ -115,25 +117,14 @@ func (c *Checks) ReportWithSilenced(visible Filter) Report {
 func compareFindings(a, b Finding) int {
 	isSite := func(f Finding) bool { return len(f.Steps) > 0 && f.Steps[0].Host != "" }
 	return cmp.Or(
-		compareBools(a.State == Suspended, b.State == Suspended),
-		compareBools(a.IsNote(), b.IsNote()),
+		lists.CompareBools(a.State == Suspended, b.State == Suspended),
+		lists.CompareBools(a.IsNote(), b.IsNote()),
 		b.State.Compare(a.State),
-		compareBools(a.Advisory, b.Advisory),
-		compareBools(isSite(b), isSite(a)),
+		lists.CompareBools(a.Advisory, b.Advisory),
+		lists.CompareBools(isSite(b), isSite(a)),
 		a.Since.Compare(b.Since),
 		a.Root.Compare(b.Root),
 	)
-}
-
-// compareBools orders false before true.
-func compareBools(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
 }
 
 func (c *Checks) lastRecovery(visible Filter) time.Time {
@@ -216,8 +207,8 @@ func (g *group) add(path []*Check) {
 func comparePaths(a, b []*Check) int {
 	return cmp.Or(
 		impact(b[0]).Compare(impact(a[0])),
-		compareBools(a[0].Subject.Host == "", b[0].Subject.Host == ""),
-		compareBools(a[0].Subject.Kind == kindService, b[0].Subject.Kind == kindService),
+		lists.CompareBools(a[0].Subject.Host == "", b[0].Subject.Host == ""),
+		lists.CompareBools(a[0].Subject.Kind == kindService, b[0].Subject.Kind == kindService),
 		cmp.Compare(len(b), len(a)),
 		a[0].Subject.Compare(b[0].Subject),
 	)

@@ -2,9 +2,10 @@ package health
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -33,7 +34,7 @@ func (s *snapshot) checkOnce(subject Ref) {
 	}
 	v := judge(s.inputs, subject)
 	v.Subject = subject
-	s.recheckAt = earliest(s.recheckAt, v.recheckAt)
+	s.recheckAt = times.Sooner(s.recheckAt, v.recheckAt)
 	if check := stamp(v.Check, nil, s.now); check != nil {
 		s.checks[subject] = check
 	}
@@ -64,9 +65,7 @@ func (s *snapshot) rootOf(subject Ref) *Check {
 	check := s.checkOf(subject)
 	for queue, i := []Ref{subject}, 0; i < len(queue); i++ {
 		for _, cause := range s.checkOf(queue[i]).DependsOn {
-			if !slices.Contains(queue, cause) {
-				queue = append(queue, cause)
-			}
+			queue = lists.AppendNew(queue, cause)
 		}
 	}
 	path := (&Checks{checks: s.checks}).pathToRoot(cmp.Or(s.checks[subject], &check), nil)

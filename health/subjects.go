@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -116,7 +117,7 @@ func (s *subjects) addDue(pending map[Ref]bool, now time.Time) {
 	s.nextDue = time.Time{}
 	for subject, due := range s.timers {
 		if now.Before(due) {
-			s.nextDue = earliest(s.nextDue, due)
+			s.nextDue = times.Sooner(s.nextDue, due)
 		} else {
 			pending[subject] = true
 		}
@@ -186,5 +187,5 @@ func (s *subjects) setTimer(subject Ref, due time.Time) {
 		return
 	}
 	s.timers[subject] = due
-	s.nextDue = earliest(s.nextDue, due)
+	s.nextDue = times.Sooner(s.nextDue, due)
 }

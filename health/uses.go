@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/uses"
@@ -24,7 +25,7 @@ func portsUsedBy(view state.Reader, pod *corev1.Pod) map[Ref][]int32 {
 	ports := map[Ref][]int32{}
 	for _, address := range addressesOf(pod) {
 		if ref, ok := serviceAt(view, pod.Namespace, address); ok && len(ports) < maxUsedServices {
-			ports[ref] = appendNew(ports[ref], address.Port)
+			ports[ref] = lists.AppendNew(ports[ref], address.Port)
 		}
 	}
 	return ports
@@ -61,7 +62,7 @@ func servicesUsedBy(view state.Reader, pod *corev1.Pod) []Ref {
 	services := slices.Collect(maps.Keys(portsUsedBy(view, pod)))
 	for _, address := range uses.Addresses(uses.OfConfigMaps(&pod.Spec, dataOf)) {
 		if ref, ok := serviceAt(view, pod.Namespace, address); ok {
-			services = appendNew(services, ref)
+			services = lists.AppendNew(services, ref)
 		}
 	}
 	slices.SortFunc(services, Ref.Compare)

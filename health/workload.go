@@ -7,8 +7,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -63,7 +65,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 	v.plannedStopEnd = plannedStopEnd(in, &pods)
 	nodeDeadline := r.WaitingSince.Add(schedulingGrace)
 	if r.LacksNode && in.now.Before(nodeDeadline) {
-		v.recheckAt = earliest(v.recheckAt, nodeDeadline)
+		v.recheckAt = times.Sooner(v.recheckAt, nodeDeadline)
 	}
 	switch {
 	case pods.health.state == Down:
@@ -72,7 +74,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 		v.Reason, v.Steps = reasonTakeover, append(v.Steps, podStep(pods.worst, pods.health))
 		return v
 	case !isRollout && in.now.Before(v.plannedStopEnd):
-		v.Reason, v.recheckAt = reasonStoppedForTask, earliest(v.recheckAt, v.plannedStopEnd)
+		v.Reason, v.recheckAt = reasonStoppedForTask, times.Sooner(v.recheckAt, v.plannedStopEnd)
 		return pods.task.explain(v)
 	case r.LacksNode && !in.now.Before(nodeDeadline):
 		v.Reason, v.Since = reasonUnschedulable, r.WaitingSince
@@ -211,11 +213,11 @@ func countsForWorkload(in *inputs, pod *corev1.Pod) bool {
 }
 
 func (s *podSurvey) add(pod *corev1.Pod, h podHealth) {
-	s.nextDeadline = earliest(s.nextDeadline, h.deadline)
+	s.nextDeadline = times.Sooner(s.nextDeadline, h.deadline)
 	// Prefer the oldest failing Pod, so that the explanation does not change while replicas crash in turn.
 	worse := cmp.Or(
 		h.state.Compare(s.health.state),
-		compareBools(h.reason != reasonNotReady, s.health.reason != reasonNotReady),
+		lists.CompareBools(h.reason != reasonNotReady, s.health.reason != reasonNotReady),
 	)
 	if s.worst == nil || worse > 0 || worse == 0 && pod.CreationTimestamp.Before(&s.worst.CreationTimestamp) {
 		s.worst, s.health = pod, h

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/events"
 	"github.com/mainstay-cluster/mainstay/node/files"
@@ -30,7 +31,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/status"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (

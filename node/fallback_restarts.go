@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -99,9 +100,9 @@ func (f Fallback) restartDue(
 		switch {
 		case last == nil:
 		case startAt.After(o.Now):
-			wakeAt = earlier(wakeAt, startAt)
+			wakeAt = times.Sooner(wakeAt, startAt)
 		case f.IsAgentRunning() || f.Restart(ctx, last.ID, last.Attempt+1, nextRetries(p.Pod, o, last)) != nil:
-			wakeAt = earlier(wakeAt, time.Now().Add(fallbackDelay))
+			wakeAt = times.Sooner(wakeAt, time.Now().Add(fallbackDelay))
 		default:
 			wakeAt = o.Now // a relist that has already begun may not show the restart
 		}

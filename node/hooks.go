@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -107,6 +108,10 @@ func (all hooks) beforeRemoval(ctx context.Context, r *hook.Removal) {
 			call(ctx, r)
 		}
 	}
+}
+
+func (all hooks) mustVacate(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(all, func(f hook.Feature) bool { return f.MustVacate != nil && f.MustVacate(pod) })
 }
 
 // admit returns the first objection to a Pod.

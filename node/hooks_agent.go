@@ -14,7 +14,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/status"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // hookAgent implements hook.Agent.
@@ -41,7 +40,7 @@ func hookPod(w *podWorker) hook.Pod {
 		Pod:           w.pod,
 		IsTerminating: w.terminating || w.pod.DeletionTimestamp != nil,
 		IsFinished:    w.finished,
-		HasVacated:    wakeup.IsClosed(w.vacated),
+		Vacated:       w.vacated,
 	}
 }
 

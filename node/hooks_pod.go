@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -50,7 +51,7 @@ func (add statelessWatcher) AddToStatus(_ context.Context, p *hook.PodState, s *
 // nextPoll returns when to call poll, or the zero time.
 func (h *statusHooks) nextPoll() (at time.Time) {
 	for _, poller := range h.pollers {
-		at = earlier(at, poller.NextPoll())
+		at = times.Sooner(at, poller.NextPoll())
 	}
 	return at
 }

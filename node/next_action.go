@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -81,7 +82,7 @@ func nextAction(d desiredState, o *observedState) action {
 	}
 	if o.AdmissionBlocked != "" {
 		deadline, _ := activeDeadline(d, o)
-		return action{Verb: idle, WakeAt: earlier(deadline, o.RejectAt)}
+		return action{Verb: idle, WakeAt: times.Sooner(deadline, o.RejectAt)}
 	}
 	if a, ok := nextNetworkResetAction(d, o); ok {
 		return a

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -15,7 +16,7 @@ import (
 func nextStartAction(d desiredState, o *observedState) action {
 	c, wakeAt := nextContainerToStart(d, o)
 	if deadline, _ := activeDeadline(d, o); !deadline.IsZero() {
-		wakeAt = earlier(wakeAt, deadline)
+		wakeAt = times.Sooner(wakeAt, deadline)
 	}
 	if c == nil {
 		return action{Verb: idle, WakeAt: wakeAt}
@@ -27,7 +28,7 @@ func nextStartAction(d desiredState, o *observedState) action {
 	case o.Sandbox.Running:
 		return action{Verb: startContainer, Container: c.Name, Attempt: n}
 	case o.SandboxFailure.inBackoff(o.Now):
-		return action{Verb: idle, WakeAt: earlier(wakeAt, o.SandboxFailure.RetryAt)}
+		return action{Verb: idle, WakeAt: times.Sooner(wakeAt, o.SandboxFailure.RetryAt)}
 	default:
 		return action{Verb: createSandbox}
 	}
@@ -74,7 +75,7 @@ func nextContainerToStart(d desiredState, o *observedState) (*corev1.Container, 
 			if !startAt.After(o.Now) {
 				return c, time.Time{}
 			}
-			wakeAt = earlier(wakeAt, startAt)
+			wakeAt = times.Sooner(wakeAt, startAt)
 		}
 		if !initialized {
 			return nil, wakeAt
@@ -89,7 +90,7 @@ func nextContainerToStart(d desiredState, o *observedState) (*corev1.Container, 
 		if !startAt.After(o.Now) {
 			return c, time.Time{}
 		}
-		wakeAt = earlier(wakeAt, startAt)
+		wakeAt = times.Sooner(wakeAt, startAt)
 	}
 	return nil, wakeAt
 }
@@ -169,15 +170,7 @@ func (inst *containerInstance) runDuration() time.Duration {
 func nextStatusChange(failure syncFailure, now time.Time) time.Time {
 	if changesAt := failure.Since.Add(errImagePullDuration); failure.Reason == reasonErrImagePull &&
 		changesAt.After(now) {
-		return earlier(changesAt, failure.RetryAt)
+		return times.Sooner(changesAt, failure.RetryAt)
 	}
 	return failure.RetryAt
-}
-
-// earlier returns the earlier of two times; zero means never.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	podreadiness "github.com/mainstay-cluster/mainstay/internal/object/readiness"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/status"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // syncStatus derives the Pod's status from the observed state, and reports it if it has changed.

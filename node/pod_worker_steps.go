@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -212,7 +213,6 @@ func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect,
 	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
 	w.hooks.beforeSandbox(ctx, pod)
-	w.awaitPredecessors(ctx, pod)
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.sandboxes); err != nil {
 		return nil, err
 	}
@@ -274,7 +274,11 @@ func (w *podWorker) removePod(ctx context.Context, pod *corev1.Pod) (effect, err
 	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
 	w.volumes.stopWrites()
-	w.vacate(ctx, pod)
+	if w.hooks.mustVacate(pod) && !wakeup.IsClosed(w.vacated) {
+		if w.rt.ReleasePod(ctx, w.ref.UID) == nil { // otherwise RemovePod tries again
+			close(w.vacated)
+		}
+	}
 	if err := w.rt.RemovePod(ctx, w.ref.UID); err != nil {
 		if cancellationCause(ctx, err) == nil {
 			w.recorder.Warning(pod, "", "FailedKillPod", "error killing pod: "+err.Error())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -137,7 +138,7 @@ func nextLimitsAction(d desiredState, o *observedState, wait action) action {
 		return action{Verb: restoreLimits, Container: a.Name, ID: a.ID}
 	}
 	if d.PendingResize.Reason == corev1.PodReasonDeferred {
-		wait.WakeAt = earlier(wait.WakeAt, o.Now.Add(resizeRetryInterval))
+		wait.WakeAt = times.Sooner(wait.WakeAt, o.Now.Add(resizeRetryInterval))
 	}
 	return wait
 }

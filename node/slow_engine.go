@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // slowEngineAfter is how long a call may take before the engine is reported as slow. The call is not cancelled:

@@ -103,3 +103,13 @@ func (d *Desired) namespace() string {
 	}
 	return d.Object.GetNamespace()
 }
+
+// DesiredCluster returns the Cluster among some declarations, or nil.
+func DesiredCluster(desired []Desired) *object.Cluster {
+	for i := range desired {
+		if cluster, ok := desired[i].Object.(*object.Cluster); ok {
+			return cluster
+		}
+	}
+	return nil
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -90,7 +91,7 @@ func (r *removal) terminate(tx *state.Txn, now time.Time) {
 	r.isVisited, r.stoppedBy = true, now
 	for _, dependent := range r.dependents {
 		dependent.terminate(tx, now)
-		r.owners, r.stoppedBy = append(r.owners, dependent.owners...), later(r.stoppedBy, dependent.stoppedBy)
+		r.owners, r.stoppedBy = append(r.owners, dependent.owners...), times.Later(r.stoppedBy, dependent.stoppedBy)
 	}
 	pods := r.takeRunningPods(tx)
 	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return mayBlockSuccessor(tx, pod) }) {
@@ -108,7 +109,7 @@ func (r *removal) terminate(tx *state.Txn, now time.Time) {
 			tx.Update(terminating)
 		}
 		r.owners = append(r.owners, string(metav1.GetControllerOfNoCopy(pod).UID))
-		r.stoppedBy = later(r.stoppedBy, terminating.DeletionTimestamp.Add(stopSlack))
+		r.stoppedBy = times.Later(r.stoppedBy, terminating.DeletionTimestamp.Add(stopSlack))
 	}
 }
 
@@ -117,7 +118,7 @@ func (r *removal) awaitReplacements(tx *state.Txn, now time.Time) {
 	for _, dependent := range r.replaced {
 		for _, creator := range tables.PodsOf(tx, dependent) {
 			r.owners = append(r.owners, string(creator.GetUID()))
-			r.stoppedBy = later(r.stoppedBy, now.Add(replacementTime))
+			r.stoppedBy = times.Later(r.stoppedBy, now.Add(replacementTime))
 		}
 	}
 }
@@ -157,11 +158,4 @@ func (r *removal) takeRunningPods(tx *state.Txn) (pods []*corev1.Pod) {
 		tx.Delete(creator)
 	}
 	return pods
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

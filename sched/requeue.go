@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -56,10 +57,7 @@ func (s *scheduler) notify(events clusterEvents) {
 
 // requestPass wakes the scheduling loop. It never blocks.
 func (s *scheduler) requestPass() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 // requeueUnschedulable lets the next pass retry the Pods that may fit now.

@@ -52,7 +52,7 @@ var onlyFor = map[string][]string{
 
 // nodeCoreImports are the only packages below node that its core and its hooks import. Features attach by hooks.
 const nodeCoreImports = "node/checkpoint node/events node/eviction node/files node/hook node/network/routing " +
-	"node/runtime node/status node/wakeup"
+	"node/runtime node/status"
 
 const netlinkUsers = "node/network/podnet node/network/servicenat node/network/nft node/network/announce " +
 	"node/network/wireguard node/network/ipv6ports node/network/firewall node/network/staleips internal/hostnet " +

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 )
 
@@ -18,14 +19,7 @@ func (s *server) handlePolls() func(context.Context) error {
 // pollNow triggers a poll of the repository and its pull requests. It never blocks, and repeated calls coalesce.
 func (s *server) pollNow(context.Context, struct{}) (bool, error) {
 	for _, trigger := range []chan struct{}{s.pollTrigger, s.pullRequestTrigger, s.previewTrigger} {
-		fire(trigger)
+		wakeup.Send(trigger)
 	}
 	return true, nil
-}
-
-func fire(trigger chan struct{}) {
-	select {
-	case trigger <- struct{}{}:
-	default:
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/previews"
 	"github.com/mainstay-cluster/mainstay/forge/review"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // whyNoPreviews returns "" if the server may run previews.
@@ -25,7 +26,7 @@ func (s *server) previewsConfig() previews.Config {
 		Git:       git,
 		Loader:    s.cfg.newLoader(),
 		Forge:     func(submodule string) (forge.Forge, error) { return s.runner.OpenForge(submodule) },
-		OnChange:  func() { fire(s.pullRequestTrigger) },
+		OnChange:  func() { wakeup.Send(s.pullRequestTrigger) },
 		Log:       s.log,
 
 		WithoutPreview: review.WithoutPreview,

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"slices"
 	"sync"
+
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (
@@ -73,10 +75,7 @@ func (q *queue) push(sub *submission) bool {
 		return false
 	}
 	q.waiting = append(q.waiting, sub)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(q.wake)
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 )
 
 // maxRecovery limits how long a container that has crashed must run again before it counts as working.
@@ -63,7 +64,7 @@ func (j *judge) hasCrashedAgain(e *Exit) bool {
 	if j.isObserved() && e.RunningSince.IsZero() {
 		restarts++ // the next one is only a matter of time
 	}
-	graceEnd := later(j.ActivatedAt, e.CouldStartAt).Add(Grace)
-	isLate := !e.StartedAt.Before(graceEnd) && e.StartedAt.After(later(j.ConvergedAt, e.Neighbors.LastStart))
+	graceEnd := times.Later(j.ActivatedAt, e.CouldStartAt).Add(Grace)
+	isLate := !e.StartedAt.Before(graceEnd) && e.StartedAt.After(times.Later(j.ConvergedAt, e.Neighbors.LastStart))
 	return restarts >= 2 && isLate
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 )
 
 // firstResponses is how long a rollout waits for the first responses of a ready Pod. Its Ready condition has a time in
@@ -52,11 +53,11 @@ func withFailures(facts []Fact) []Fact {
 
 // keepsFailing reports whether requests have failed for some time after everything had started.
 func keepsFailing(r *Responses) bool {
-	since := later(r.Failure.Since, later(r.WorkingSince, r.Neighbors.LastStart))
+	since := times.Later(r.Failure.Since, times.Later(r.WorkingSince, r.Neighbors.LastStart))
 	return r.Failure.Repeated && r.Failure.Last.Sub(since) >= responses.Patience
 }
 
 // quietAt returns when failures count as over if no other one follows.
 func quietAt(r *Responses) time.Time {
-	return later(r.Failure.Last, r.Neighbors.LastStart).Add(r.Failure.Precision() + responses.Quiet)
+	return times.Later(r.Failure.Last, r.Neighbors.LastStart).Add(r.Failure.Precision() + responses.Quiet)
 }

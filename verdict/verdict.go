@@ -235,10 +235,3 @@ func hasObject(facts []Fact, obj object.Object) bool {
 func lists(ids []string, obj object.Object) bool {
 	return len(ids) > 0 && slices.Contains(ids, object.BaselineID(obj))
 }
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}

@@ -58,5 +58,5 @@ func (v *Viewer) BuildPage(namespace, name string) BuildPage {
 	if !ok {
 		return BuildPage{}
 	}
-	return BuildPage{Build: new(buildOf(b)), Commit: shortHash(b.Spec.Commit)}
+	return BuildPage{Build: new(buildOf(b)), Commit: object.ShortHash(b.Spec.Commit)}
 }

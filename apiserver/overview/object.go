@@ -96,7 +96,7 @@ func (v *Viewer) objectOf(kind object.Kind, obj object.Object) Object {
 		o.Compose = composeview.NamedPart(obj)
 	}
 	if source, ok := v.Objects.sourceOf(obj); ok {
-		o.Commit, o.File = shortHash(source.Spec.Commit), fileOf(source)
+		o.Commit, o.File = object.ShortHash(source.Spec.Commit), fileOf(source)
 	}
 	return o
 }

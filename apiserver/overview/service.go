@@ -123,10 +123,11 @@ func deploysOf(o *Objects, workload object.Object, pods []Pod) (deploys []Deploy
 		isLive[pod.Commit] = isLive[pod.Commit] || podstatus.PodReady(pod.obj) && pod.obj.DeletionTimestamp == nil
 	}
 	if !composeview.KeepsRunning(workload) {
-		isLive = map[string]bool{shortHash(origins[len(origins)-1].Commit): true}
+		isLive = map[string]bool{object.ShortHash(origins[len(origins)-1].Commit): true}
 	}
 	for _, origin := range slices.Backward(origins) {
-		d := Deploy{Commit: shortHash(origin.Commit), Author: origin.Author, Time: workload.GetCreationTimestamp().Time}
+		d := Deploy{Commit: object.ShortHash(origin.Commit), Author: origin.Author}
+		d.Time = workload.GetCreationTimestamp().Time
 		if origin.Since > 0 {
 			d.Time = time.Unix(origin.Since, 0)
 		}

@@ -113,9 +113,9 @@ func addTemplateCommits(o *Objects, top object.Object, pods []Pod) {
 			}
 			chain = slices.Compact(append(chain, creator, top))
 		}
-		pods[i].Commit = shortHash(source.Spec.Commit)
+		pods[i].Commit = object.ShortHash(source.Spec.Commit)
 		if origin, ok := source.TemplateOriginOf(chain, revisions); ok {
-			pods[i].Commit = shortHash(origin.Commit)
+			pods[i].Commit = object.ShortHash(origin.Commit)
 		}
 	}
 }

@@ -20,11 +20,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// shortHashLength is the length of the abbreviated commit hash of a Workload or a Pod.
-const shortHashLength = 12
-
-func shortHash(commit string) string { return commit[:min(len(commit), shortHashLength)] }
-
 // Workload is a top-level workload, or a Pod without a visible one.
 type Workload struct {
 	Item
@@ -123,7 +118,7 @@ func (v *Viewer) workloadOf(obj object.Object) Workload {
 		completeService(v.Objects, &w, spec)
 	}
 	if source, ok := v.Objects.sourceOf(obj); ok {
-		w.Commit, w.File = shortHash(source.Spec.Commit), fileOf(source)
+		w.Commit, w.File = object.ShortHash(source.Spec.Commit), fileOf(source)
 	}
 	return w
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/forward"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -53,20 +54,13 @@ func (b *Heartbeats) last(node string) time.Time {
 // merge stores newer heartbeats, and forgets nodes that are gone. A new leader has no heartbeats from unreachable
 // nodes, so those nodes keep their previous times.
 func (b *Heartbeats) merge(view *state.Snapshot, received HeartbeatTimes) {
-	times := HeartbeatTimes{}
+	byNode := HeartbeatTimes{}
 	for node := range state.List[*corev1.Node](view, "") {
-		if at := maxTime(b.last(node.Name), received[node.Name]); !at.IsZero() {
-			times[node.Name] = at
+		if at := times.Later(b.last(node.Name), received[node.Name]); !at.IsZero() {
+			byNode[node.Name] = at
 		}
 	}
-	b.times.Store(&times)
-}
-
-func maxTime(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
+	b.times.Store(&byNode)
 }
 
 // withHeartbeat returns a stored Node as readers see it: with its last heartbeat and the port of its agent.
@@ -110,13 +104,13 @@ func (b *Heartbeats) Run(ctx context.Context) error {
 
 // Received returns the heartbeats that this server has received as the leader.
 func (b *Heartbeats) Received() HeartbeatTimes {
-	times := HeartbeatTimes{}
+	byNode := HeartbeatTimes{}
 	for node := range state.List[*corev1.Node](b.Store.View(), "") {
 		if at, ok := b.LastHeartbeat(node.Name); ok {
-			times[node.Name] = at.Round(0) // without the monotonic reading, like times that were sent
+			byNode[node.Name] = at.Round(0) // without the monotonic reading, like times that were sent
 		}
 	}
-	return times
+	return byNode
 }
 
 // fetchFromLeader returns the heartbeats that the leader has received.

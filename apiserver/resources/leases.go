@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -31,10 +32,10 @@ func (s leaseSource) leaseOf(obj object.Object) object.Object {
 	if !ok || !object.NodeJoined(node) {
 		return nil
 	}
-	renewed := maxTime(s.heartbeats.last(node.Name), node.CreationTimestamp.Time)
+	renewed := times.Later(s.heartbeats.last(node.Name), node.CreationTimestamp.Time)
 	for _, c := range node.Status.Conditions {
 		if c.Status != corev1.ConditionUnknown {
-			renewed = maxTime(renewed, c.LastHeartbeatTime.Time)
+			renewed = times.Later(renewed, c.LastHeartbeatTime.Time)
 		}
 	}
 	owner := metav1.OwnerReference{APIVersion: "v1", Kind: "Node", Name: node.Name, UID: node.UID}

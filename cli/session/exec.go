@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // execOptions are the flags of `exec`.
@@ -258,10 +259,7 @@ type terminalSizes struct {
 
 // notify makes the next call of Next return the current size.
 func (t terminalSizes) notify() {
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Send(t.changed)
 }
 
 // Next implements remotecommand.TerminalSizeQueue.

@@ -9,10 +9,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -39,9 +39,7 @@ func (d *directory) write(name string, text []byte) error {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s must be a plain file", name)
 	}
-	if !slices.Contains(d.written, name) {
-		d.written = append(d.written, name)
-	}
+	d.written = lists.AppendNew(d.written, name)
 	return os.WriteFile(name, text, 0o666)
 }
 

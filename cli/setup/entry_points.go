@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -82,9 +83,7 @@ func (r *Repository) included(dir string) []string {
 	all := slices.Clone(r.includes[dir])
 	for i := 0; i < len(all); i++ {
 		for _, name := range r.includes[all[i]] {
-			if !slices.Contains(all, name) {
-				all = append(all, name)
-			}
+			all = lists.AppendNew(all, name)
 		}
 	}
 	return all

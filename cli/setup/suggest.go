@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
@@ -110,9 +111,7 @@ func contentOf(d *decode.Declaration) (content map[string]any) {
 }
 
 func (s *suggester) add(setting Setting) {
-	if !slices.Contains(s.Settings, setting) {
-		s.Settings = append(s.Settings, setting)
-	}
+	s.Settings = lists.AppendNew(s.Settings, setting)
 }
 
 func (s *suggester) decide(format string, args ...any) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 )
 
 // hostsOptions are the flags of `hosts`.
@@ -223,9 +223,7 @@ func (p *printer) servicesText(routes []ingress.Target) string {
 		for _, service := range route.Services {
 			service, _, _ = strings.Cut(service, ":")
 			service = knownAs[*corev1.Service](p.find, service)
-			if !slices.Contains(services, service) {
-				services = append(services, service)
-			}
+			services = lists.AppendNew(services, service)
 		}
 	}
 	return cmp.Or(display.FirstFew(services), "a redirect")

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -53,9 +54,7 @@ func Claims(r state.Reader, workload object.Object) []state.Key {
 	}
 	for _, d := range Dependencies(r, job) {
 		for _, claim := range volumes.WrittenClaims(r, d.Workload) {
-			if !slices.Contains(claims, claim) {
-				claims = append(claims, claim)
-			}
+			claims = lists.AppendNew(claims, claim)
 		}
 	}
 	return claims

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -213,9 +214,7 @@ func (b *Budgets) TryEvict(pod *corev1.Pod) string {
 		status := b.statusOf(budget)
 		status.Allowed--
 		status.Healthy--
-		if !slices.Contains(b.charged, budget) {
-			b.charged = append(b.charged, budget)
-		}
+		b.charged = lists.AppendNew(b.charged, budget)
 	}
 	return ""
 }

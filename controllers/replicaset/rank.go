@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -25,9 +26,9 @@ func podsToDelete(r state.Reader, rs *replicaSet, active []*corev1.Pod, n int) [
 	ranked := slices.Clone(active)
 	slices.SortStableFunc(ranked, func(a, b *corev1.Pod) int {
 		return cmp.Or(
-			falseFirst(a.Spec.NodeName != "", b.Spec.NodeName != ""),
+			lists.CompareBools(a.Spec.NodeName != "", b.Spec.NodeName != ""),
 			cmp.Compare(phaseOrder(a), phaseOrder(b)),
-			falseFirst(podstatus.PodReady(a), podstatus.PodReady(b)),
+			lists.CompareBools(podstatus.PodReady(a), podstatus.PodReady(b)),
 			cmp.Compare(deletionCost(a), deletionCost(b)),
 			cmp.Compare(siblings[b.Spec.NodeName], siblings[a.Spec.NodeName]),
 			laterFirst(readySince(a), readySince(b)),
@@ -58,21 +59,10 @@ func siblingsByNode(r state.Reader, rs *replicaSet) map[string]int {
 	return count
 }
 
-// falseFirst compares so that false comes before true.
-func falseFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
-}
-
 // laterFirst compares so that later times come first. A zero time is unknown and comes before all others.
 func laterFirst(a, b time.Time) int {
 	if a.IsZero() || b.IsZero() {
-		return falseFirst(!a.IsZero(), !b.IsZero())
+		return lists.CompareBools(!a.IsZero(), !b.IsZero())
 	}
 	return b.Compare(a)
 }

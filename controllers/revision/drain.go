@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -86,7 +87,7 @@ func (c *collector) pendingEviction(pod *corev1.Pod, due time.Time) verdict.Fact
 		if podcontrol.IsMoving(c, pod) {
 			return c.now // The transfer has a deadline of its own.
 		}
-		return later(later(due, c.budgets.lastReady(pod)), lastReplacement(c, pod))
+		return times.Later(times.Later(due, c.budgets.lastReady(pod)), lastReplacement(c, pod))
 	}
 	return w
 }
@@ -99,7 +100,7 @@ func lastReplacement(r state.Reader, pod *corev1.Pod) (last time.Time) {
 	}
 	for sibling := range state.ListBy(r, tables.ReplacedPods, string(owner.UID)) {
 		at, _ := time.Parse(time.RFC3339, sibling.Annotations[object.ReplacedSinceAnnotation])
-		last = later(last, at)
+		last = times.Later(last, at)
 	}
 	return last
 }
@@ -144,7 +145,7 @@ type budgetProgress struct {
 
 // lastReady returns when a Pod that shares a budget with the given one last became ready, or the zero time.
 func (b *budgetProgress) lastReady(pod *corev1.Pod) (last time.Time) {
-	podcontrol.BudgetsOf(b, pod, func(budget state.Key) { last = later(last, b.read(budget.Namespace)[budget]) })
+	podcontrol.BudgetsOf(b, pod, func(budget state.Key) { last = times.Later(last, b.read(budget.Namespace)[budget]) })
 	return last
 }
 
@@ -152,14 +153,14 @@ func (b *budgetProgress) read(namespace string) map[state.Key]time.Time {
 	if known := b.namespaces[namespace]; known != nil {
 		return known
 	}
-	times := map[state.Key]time.Time{}
+	byBudget := map[state.Key]time.Time{}
 	for pod := range state.List[*corev1.Pod](b, namespace) {
 		if ready := podstatus.PodCondition(pod, corev1.PodReady); ready.Status == corev1.ConditionTrue {
 			podcontrol.BudgetsOf(b, pod, func(key state.Key) {
-				times[key] = later(times[key], ready.LastTransitionTime.Time)
+				byBudget[key] = times.Later(byBudget[key], ready.LastTransitionTime.Time)
 			})
 		}
 	}
-	b.namespaces[namespace] = times
-	return times
+	b.namespaces[namespace] = byBudget
+	return byBudget
 }

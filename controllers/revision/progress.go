@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/verdict"
@@ -24,7 +25,7 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 		switch {
 		case !isAwaited(r, workload, pod):
 		case podcontrol.Active(pod) && podstatus.PodReady(pod):
-			lastReady = later(lastReady, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
+			lastReady = times.Later(lastReady, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
 		case !stalled || waitingSince(r, pod, now).Before(oldestProblem):
 			stalled, oldestProblem = true, waitingSince(r, pod, now)
 		}
@@ -34,7 +35,7 @@ func lastProgress(r state.Reader, workload object.Object, now time.Time) time.Ti
 	if !stalled && (isDaemonSet || waitReason(&rollout) == "") {
 		return now
 	}
-	return later(lastReady, oldestProblem)
+	return times.Later(lastReady, oldestProblem)
 }
 
 // isAwaited reports whether a workload's availability depends on one of its Pods. A DaemonSet keeps a failed Pod while
@@ -51,7 +52,7 @@ func isAwaited(r state.Reader, workload object.Object, pod *corev1.Pod) bool {
 // ready for a moment after each restart, which is no progress. The time that a Pod waits for a VolumeTask does not
 // count.
 func waitingSince(r state.Reader, pod *corev1.Pod, now time.Time) time.Time {
-	start := later(pod.CreationTimestamp.Time, scheduledAt(pod))
+	start := times.Later(pod.CreationTimestamp.Time, scheduledAt(pod))
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return pod.DeletionTimestamp.Time
@@ -60,7 +61,7 @@ func waitingSince(r state.Reader, pod *corev1.Pod, now time.Time) time.Time {
 	case podproblem.DiagnosePod(pod).CrashLooping:
 		return start
 	}
-	return later(start, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
+	return times.Later(start, podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time)
 }
 
 // withPodDeadline adds a deadline to the result of checkPod, which may be nil. No controller enforces one.
@@ -70,11 +71,4 @@ func withPodDeadline(r state.Reader, w *verdict.Fact, pod *corev1.Pod) *verdict.
 		w.Progress = func(now time.Time) time.Time { return waitingSince(r, pod, now) }
 	}
 	return w
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -254,7 +255,7 @@ func responsesFact(workload object.Object, pod *corev1.Pod, failure *responses.F
 	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Basis: verdict.Observed, Pod: pod}
 	f.Responses = &verdict.Responses{Failure: failure}
 	if podstatus.PodReady(pod) && (failure != nil || !podcontrol.AwaitsSwitch(pod)) {
-		f.Responses.WorkingSince = later(health.WorkingSince(pod), podcontrol.SwitchedAt(pod))
+		f.Responses.WorkingSince = times.Later(health.WorkingSince(pod), podcontrol.SwitchedAt(pod))
 	}
 	return f
 }

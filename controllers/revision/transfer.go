@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/times"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -130,7 +131,7 @@ func (c *collector) transferProgress(task *object.VolumeTask) time.Time {
 	}
 	for _, node := range nodesOfTask(c, task) {
 		if !object.NodeReady(node) {
-			return later(since, object.NodeCondition(node, corev1.NodeReady).LastTransitionTime.Time)
+			return times.Later(since, object.NodeCondition(node, corev1.NodeReady).LastTransitionTime.Time)
 		}
 	}
 	if isAtWork(task) {
@@ -141,10 +142,10 @@ func (c *collector) transferProgress(task *object.VolumeTask) time.Time {
 		if isAtWork(other) && (other.Spec.Type.IsTransfer() || other.HoldsClaim() || isAwaitedBackup) {
 			return c.now
 		}
-		since = later(since, other.Spec.StepSince.Time)
+		since = times.Later(since, other.Spec.StepSince.Time)
 	}
 	for _, pod := range podsOfTask(c, task) {
-		since = later(since, c.stopProgress(pod))
+		since = times.Later(since, c.stopProgress(pod))
 	}
 	return since
 }
@@ -161,13 +162,13 @@ func (c *collector) stopProgress(pod *corev1.Pod) time.Time {
 	last := c.budgets.lastReady(pod)
 	if node, ok := state.Get[*corev1.Node](c, state.Key{Name: pod.Spec.NodeName}); ok {
 		due, _ := c.evictionTime(pod, node)
-		last = later(last, due)
+		last = times.Later(last, due)
 	}
 	if _, top := tables.Owners(c, pod); top != nil {
 		for sibling := range tables.PodsOf(c, top) {
-			last = later(last, scheduledAt(sibling))
+			last = times.Later(last, scheduledAt(sibling))
 			if podstatus.PodReady(sibling) {
-				last = later(last, podstatus.PodCondition(sibling, corev1.PodReady).LastTransitionTime.Time)
+				last = times.Later(last, podstatus.PodCondition(sibling, corev1.PodReady).LastTransitionTime.Time)
 			}
 		}
 	}

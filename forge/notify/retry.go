@@ -64,17 +64,11 @@ func (a attempts) afterRejection(err error, now time.Time) attempts {
 
 // concernsOneCommit reports whether err means that the listener rejected this call but may accept others.
 func concernsOneCommit(err error) bool {
-	status := 0
 	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok {
-		status = rejected.Status
-	} else if failed, ok := errors.AsType[*receiver.Error](err); ok && failed.RetryAfter == 0 {
-		status = failed.Status
+		return rest.ConcernsOneRequest(rejected.Status)
 	}
-	switch status {
-	case 0, http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
-		return false
-	}
-	return status < http.StatusInternalServerError
+	failed, ok := errors.AsType[*receiver.Error](err)
+	return ok && failed.RetryAfter == 0 && rest.ConcernsOneRequest(failed.Status)
 }
 
 // pauseIn returns how long a listener has asked to wait. It returns false if err is no such request.

@@ -1,10 +1,13 @@
 package previews
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -31,11 +34,16 @@ func (r *runner) postStatuses(ctx context.Context) (err error) {
 		case isOver(&p) && before[p.Namespace].status.State != forge.Pending: // its commit may have been merged
 		case next == before[p.Namespace]:
 			r.posted[p.Namespace] = next
-		case err == nil: // after an error, the others would only wait for the same timeout
-			err = r.post(ctx, &p, next)
+		case err == nil || concernsOneCommit(err): // otherwise the others would only wait for the same timeout
+			err = cmp.Or(r.post(ctx, &p, next), err)
 		}
 	}
 	return err
+}
+
+func concernsOneCommit(err error) bool {
+	rejected, ok := errors.AsType[*rest.RejectedError](err)
+	return ok && rest.ConcernsOneRequest(rejected.Status)
 }
 
 func (r *runner) post(ctx context.Context, p *object.Preview, next postedStatus) error {

@@ -52,6 +52,15 @@ type RejectedError struct {
 	SignIn bool   // the service responded with a sign-in page, which counts as the status 401
 }
 
+// ConcernsOneRequest reports whether a status rejects one request, while the service may accept others.
+func ConcernsOneRequest(status int) bool {
+	switch status {
+	case 0, http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
+		return false
+	}
+	return status < http.StatusInternalServerError
+}
+
 func (e *RejectedError) Error() string {
 	if e.SignIn {
 		return "received a web page, such as a sign-in page, instead of JSON: the token may have expired"

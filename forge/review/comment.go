@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
@@ -54,16 +56,14 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.list("Images not yet pulled on any node", codeItems(r.Report.UnpulledImages))
 	r.writeObjectChanges(b)
 	notes := bullets(r.Report.Notes, r.problemText)
-	b.details(pluralize(len(notes), "note"), notes)
-	notice := fmt.Sprintf("**Comment truncated.** Run `mainstay plan %s` to see the full plan.", shortHash(r.Head))
+	b.details(display.Plural(len(notes), "note"), notes)
+	notice := "**Comment truncated.** Run `mainstay plan " + object.ShortHash(r.Head) + "` to see the full plan."
 	return b.render(limits.MaxBytes, notice, r.footer())
 }
 
-func shortHash(commit string) string { return commit[:min(len(commit), 12)] }
-
 func (r *Review) footer() string {
 	return fmt.Sprintf("Cluster %s: plan of %s merged with %s at %s.",
-		codeSpan(r.Cluster), codeSpan(shortHash(r.Head)), codeSpan(r.Branch), codeSpan(shortHash(r.Base)))
+		codeSpan(r.Cluster), codeSpan(object.ShortHash(r.Head)), codeSpan(r.Branch), codeSpan(object.ShortHash(r.Base)))
 }
 
 // writeHold explains why the cluster would hold the change, and how to confirm it.
@@ -95,12 +95,12 @@ func (r *Review) writeOutages(b *commentBuilder) {
 		w := &r.Report.Pods.Workloads[i]
 		for _, u := range w.Unschedulable {
 			const format = "- %s: %s %s on no node: %s"
-			text := fmt.Sprintf(format, workloadName(w), pluralize(u.Pods, "new "+w.Noun()), conjugate(u.Pods, "fit"),
-				messageSpan(u.Reason))
+			pods := display.Plural(u.Pods, "new "+w.Noun())
+			text := fmt.Sprintf(format, workloadName(w), pods, conjugate(u.Pods, "fit"), messageSpan(u.Reason))
 			items = append(items, text)
 		}
 		if w.Deleted > 0 && w.Kept+w.Replaced+w.Created == 0 {
-			items = append(items, "- "+workloadName(w)+" is deleted, with "+pluralize(w.Deleted, w.Noun()))
+			items = append(items, "- "+workloadName(w)+" is deleted, with "+display.Plural(w.Deleted, w.Noun()))
 		}
 	}
 	if reason := r.Report.Pods.Unfinished; reason != "" {
@@ -126,7 +126,7 @@ func (r *Review) writePods(b *commentBuilder) {
 	b.list(words.Pods, items)
 	if len(items) > 0 {
 		b.line("")
-		b.line(fmt.Sprintf("%s %s running.", pluralize(pods.Kept, words.Pod), conjugate(pods.Kept, "keep")))
+		b.line(fmt.Sprintf("%s %s running.", display.Plural(pods.Kept, words.Pod), conjugate(pods.Kept, "keep")))
 	}
 }
 
@@ -163,7 +163,7 @@ func placement(w *effect.Workload) string {
 		nodes = append(nodes, text)
 	}
 	if more := len(w.Nodes) - maxListedNodes; more > 0 {
-		nodes = append(nodes, pluralize(more, "more node"))
+		nodes = append(nodes, display.Plural(more, "more node"))
 	}
 	if n := unschedulablePods(w); n > 0 {
 		nodes = append(nodes, fmt.Sprintf("unschedulable (%d)", n))

@@ -82,7 +82,7 @@ func manifestText(manifest any) string {
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	if more := len(lines) - maxManifestLines; more > 0 {
-		lines = append(lines[:maxManifestLines], "# "+pluralize(more, "more line"))
+		lines = append(lines[:maxManifestLines], "# "+display.Plural(more, "more line"))
 	}
 	for i, line := range lines {
 		lines[i] = rest.Truncate(display.Printable(line), maxMessageLen)

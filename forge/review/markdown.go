@@ -50,14 +50,6 @@ func codeBlock(indent, language string, lines []string) string {
 	return indent + fence + language + "\n" + indent + text + "\n" + indent + fence
 }
 
-// pluralize returns a number with its noun.
-func pluralize(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // conjugate inflects a verb for n subjects: 1 restarts, 2 restart.
 func conjugate(n int, verb string) string {
 	if n == 1 {

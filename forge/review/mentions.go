@@ -10,6 +10,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -68,7 +70,7 @@ func (r *Review) findMentions(
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		mentions = append(mentions, mentionsIn("commit "+shortHash(c.Hash.String()), c.Message)...)
+		mentions = append(mentions, mentionsIn("commit "+object.ShortHash(c.Hash.String()), c.Message)...)
 	}
 	planned := map[string]bool{}
 	for _, line := range plan.Mentions(commitMessage(objects, t.pull.Commit)) {
@@ -94,7 +96,7 @@ func (r *Review) writeMentions(b *commentBuilder) {
 	}
 	items := append(trailers, quoted...)
 	if len(items) > maxListedMentions {
-		rest := "- " + pluralize(len(items)-maxListedMentions, "more line")
+		rest := "- " + display.Plural(len(items)-maxListedMentions, "more line")
 		items = append(items[:maxListedMentions], rest)
 	}
 	b.list("⚠️ Not in this plan, but applied if they end the merge commit message", items)

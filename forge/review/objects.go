@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -41,7 +42,7 @@ func (r *Review) writeObjectChanges(b *commentBuilder) {
 		}
 	}
 	r.writeChangedObjects(b, changed)
-	b.list(pluralize(len(deleted), "deleted "+nounFor(deleted)), bullets(deleted, r.objectText))
+	b.list(display.Plural(len(deleted), "deleted "+nounFor(deleted)), bullets(deleted, r.objectText))
 	r.writeNewObjects(b, created)
 }
 
@@ -74,7 +75,7 @@ func (r *Review) writeChangedObjects(b *commentBuilder, changes []plan.ObjectCha
 	if parts := r.Report.Parts(); parts != nil {
 		untouched = wording.Untouched(parts)
 	}
-	title := pluralize(len(changes), "changed "+nounFor(changes))
+	title := display.Plural(len(changes), "changed "+nounFor(changes))
 	if untouched != "" {
 		title += "; " + untouched + " untouched"
 	}
@@ -99,7 +100,7 @@ func (r *Review) writeNewObjects(b *commentBuilder, created []plan.ObjectChange)
 		item := strings.Join(lines, "\n")
 		all, byKind[kind] = append(all, item), append(byKind[kind], item)
 	}
-	title := pluralize(len(created), "new "+nounFor(created))
+	title := display.Plural(len(created), "new "+nounFor(created))
 	if len(created) <= maxVisibleItems {
 		b.section(title, all)
 		return

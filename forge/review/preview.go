@@ -92,7 +92,7 @@ func previewLines(p *object.Preview, log []string) []string {
 		lines = append(lines, "- "+messageSpan(strings.TrimSpace(line)))
 	}
 	if p.Phase == object.PreviewRefused && p.Deployed != nil {
-		line := "- the preview stays at commit " + codeSpan(shortHash(p.Deployed.Commit))
+		line := "- the preview stays at commit " + codeSpan(object.ShortHash(p.Deployed.Commit))
 		if p.Deployed.URL == "" {
 			line += ", without an address"
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -72,9 +73,7 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 		case <-c.Git.PollNow:
 		}
 		followed.WakeAll()
-		if len(wake) == 0 { // nobody else sends
-			wake <- struct{}{}
-		}
+		wakeup.Send(wake)
 	}
 }
 

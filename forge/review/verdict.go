@@ -56,9 +56,9 @@ func (r *Review) verdict(quote func(string) string) (safe bool, reason string) {
 	case r.SkipReason != "":
 		return false, "Not planned: " + r.SkipReason
 	case len(r.Conflicts) > 0:
-		return false, "Conflicts with the branch in " + pluralize(len(r.Conflicts), "file")
+		return false, "Conflicts with the branch in " + display.Plural(len(r.Conflicts), "file")
 	case len(r.Report.Problems) > 0:
-		return false, "Would be rejected: " + pluralize(len(r.Report.Problems), "problem")
+		return false, "Would be rejected: " + display.Plural(len(r.Report.Problems), "problem")
 	case r.Blocked && len(r.Pending.Problems) > 0:
 		return false, "The branch is rejected; this change adds no problem"
 	case r.Report.Held != nil:
@@ -103,7 +103,7 @@ func (r *Review) effects(quote func(string) string) (safe bool, parts []string) 
 func (r *Review) losses() []string {
 	losses := lostData(&r.Report)
 	if n := r.Report.Stopped; n > 0 {
-		losses = append(losses, pluralize(n, "undeclared workload")+" "+conjugate(n, "stop"))
+		losses = append(losses, display.Plural(n, "undeclared workload")+" "+conjugate(n, "stop"))
 	}
 	if slices.ContainsFunc(r.Mentions, Mention.affectsData) {
 		losses = append(losses, "Unplanned trailers may delete or replace data")
@@ -129,16 +129,16 @@ func transferSummary(transfers []effect.Transfer, claim string) (parts []string,
 		}
 	}
 	if moved > 0 {
-		parts = append(parts, pluralize(moved, "volume")+" "+conjugate(moved, "move"))
+		parts = append(parts, display.Plural(moved, "volume")+" "+conjugate(moved, "move"))
 	}
 	if replaced > 0 {
-		parts = append(parts, pluralize(replaced, claim)+" "+conjugate(replaced, "get")+" other data")
+		parts = append(parts, display.Plural(replaced, claim)+" "+conjugate(replaced, "get")+" other data")
 	}
 	if accepted > 0 {
-		parts = append(parts, "the data loss of "+pluralize(accepted, claim)+" is accepted")
+		parts = append(parts, "the data loss of "+display.Plural(accepted, claim)+" is accepted")
 	}
 	if blocked > 0 {
-		parts = append(parts, pluralize(blocked, "volume")+" cannot be transferred")
+		parts = append(parts, display.Plural(blocked, "volume")+" cannot be transferred")
 	}
 	return parts, stuck
 }
@@ -211,10 +211,10 @@ func outages(report *effect.Report, quote func(string) string) (out []string) {
 		out = append(out, "this "+hosts)
 	} else if all := pods.Outages(); len(all) > 0 {
 		service, _, _ := strings.Cut(all[0].Title, " ")
-		out = append(out, pluralize(len(all), service)+" "+conjugate(len(all), "lose")+" all "+all[0].Noun+"s")
+		out = append(out, display.Plural(len(all), service)+" "+conjugate(len(all), "lose")+" all "+all[0].Noun+"s")
 	}
 	if n := pods.Unschedulable; n > 0 {
-		out = append(out, pluralize(n, "new "+pod)+" "+conjugate(n, "fit")+" on no node")
+		out = append(out, display.Plural(n, "new "+pod)+" "+conjugate(n, "fit")+" on no node")
 	}
 	if pods.Unfinished != "" {
 		out = append(out, "a rollout would never complete")
@@ -237,20 +237,20 @@ func changeSummary(report *effect.Report) string {
 	} {
 		switch {
 		case part.n > 0 && len(parts) == 0:
-			parts = append(parts, pluralize(part.n, pod)+" "+part.text)
+			parts = append(parts, display.Plural(part.n, pod)+" "+part.text)
 		case part.n > 0:
 			parts = append(parts, fmt.Sprintf("%d %s", part.n, part.text))
 		}
 	}
 	for _, m := range pods.Machines {
-		parts = append(parts, "pool "+m.Pool+" gets "+pluralize(m.Added, "machine"))
+		parts = append(parts, "pool "+m.Pool+" gets "+display.Plural(m.Added, "machine"))
 	}
 	if len(parts) > 0 {
 		return strings.Join(parts, ", ")
 	}
 	changed := slices.DeleteFunc(plan.Fold(report.Objects), isDeletion)
 	if n := len(changed); n > 0 {
-		parts = append(parts, pluralize(n, nounFor(changed))+" "+conjugate(n, "change"))
+		parts = append(parts, display.Plural(n, nounFor(changed))+" "+conjugate(n, "change"))
 	}
 	return strings.Join(append(parts, "no "+pod+" restarts"), ", ")
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
 // Limits on a merge. They are far above the size of any reviewable change.
@@ -48,7 +50,7 @@ func (e *LimitError) Error() string { return e.Exceeds }
 func Commits(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (merged Result, err error) {
-	defer recoverCorruptObject(&err)
+	defer filetree.RecoverCorruption(&err)
 	base, err := Base(ctx, objects, ours, theirs)
 	if err != nil {
 		return Result{}, err
@@ -80,17 +82,10 @@ func Commits(
 func Trees(
 	ctx context.Context, objects storer.EncodedObjectStorer, base, ours, theirs plumbing.Hash,
 ) (merged plumbing.Hash, conflicts []Conflict, err error) {
-	defer recoverCorruptObject(&err)
+	defer filetree.RecoverCorruption(&err)
 	m := merger{objects: newOverlay(objects)}
 	merged, err = m.mergeTrees(ctx, "", versions[plumbing.Hash]{base, ours, theirs})
 	return merged, m.conflicts, err
-}
-
-// recoverCorruptObject turns a panic into an error: go-git panics on some corrupt objects.
-func recoverCorruptObject(err *error) {
-	if reason := recover(); reason != nil {
-		*err = fmt.Errorf("the object database is corrupt: %v", reason)
-	}
 }
 
 // merger is the state of one merge.

@@ -11,6 +11,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
 // The sides from which a commit can be reached.
@@ -99,7 +101,7 @@ func Base(
 func AddedCommits(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (added []*object.Commit, err error) {
-	defer recoverCorruptObject(&err)
+	defer filetree.RecoverCorruption(&err)
 	w, err := newHistoryWalk(objects, ours, theirs)
 	if err != nil {
 		return nil, err

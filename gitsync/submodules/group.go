@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -87,10 +88,7 @@ func (g *Group) Wake(isDue func(submodule string) bool) {
 	g.mu.Unlock()
 	for pin, m := range members {
 		if isDue(pin.Name()) {
-			select {
-			case m.wake <- struct{}{}:
-			default:
-			}
+			wakeup.Send(m.wake)
 		}
 	}
 }

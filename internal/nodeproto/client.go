@@ -21,6 +21,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/transport"
 )
 
@@ -130,11 +131,7 @@ func (c *Client) SetServers(servers []string) (changed bool) {
 		return false
 	}
 	all := shuffled(baseURLs(servers))
-	for _, seed := range c.seeds {
-		if !slices.Contains(all, seed) {
-			all = append(all, seed)
-		}
-	}
+	all = lists.AppendNew(all, c.seeds...)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.Equal(slices.Sorted(slices.Values(c.servers)), slices.Sorted(slices.Values(all))) {

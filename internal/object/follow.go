@@ -16,10 +16,13 @@ const MaxFollowed = 100
 // RevisionNameLen is how much of a commit's hash the name of its Revision has.
 const RevisionNameLen = 12
 
+// ShortHash abbreviates the hash of a commit as the name of its Revision does.
+func ShortHash(commit string) string { return commit[:min(len(commit), RevisionNameLen)] }
+
 // RevisionName returns the name of a commit's Revision. submodule is "" for the cluster's repository. Two submodules
 // may have the same commit, as staging and production do.
 func RevisionName(submodule, commit string) string {
-	name := commit[:min(len(commit), RevisionNameLen)]
+	name := ShortHash(commit)
 	if submodule == "" {
 		return name
 	}

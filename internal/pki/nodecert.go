@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // csrBlockType is the PEM type of a certificate request.
@@ -186,10 +187,7 @@ func (c *NodeCertificate) ObserveBundleHash(hash string) {
 	if hash == "" || hash == c.confirmed {
 		return
 	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(c.wake)
 }
 
 // Certificate returns the current certificate, even if it has expired.

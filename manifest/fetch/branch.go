@@ -3,7 +3,8 @@ package fetch
 import (
 	"context"
 	"os"
-	"strings"
+
+	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -29,21 +30,17 @@ func (c *Client) BranchHead(ctx context.Context, request remote.Request) (string
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	conn, err := s.connect(ctx, dir)
+	conn, refs, err := s.connect(ctx, dir)
 	if err != nil {
-		return "", err
+		return "", s.withoutBody(err)
 	}
-	defer conn.Close()
-	refs, err := conn.AdvertisedReferencesContext(ctx)
-	if err != nil {
-		return "", withoutBody(s, err)
-	}
+	conn.Close()
 	name, err := s.chooseRef(refs)
 	switch {
-	case name == "HEAD":
+	case name == plumbing.HEAD:
 		return refs.Head.String(), nil
-	case strings.HasPrefix(name, "refs/heads/"):
-		return refs.References[name].String(), nil
+	case name.IsBranch():
+		return refs.Hashes[name].String(), nil
 	}
 	return "", err
 }

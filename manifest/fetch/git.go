@@ -16,14 +16,10 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/cache"
 	"github.com/go-git/go-git/v5/plumbing/format/packfile"
-	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
-	"github.com/go-git/go-git/v5/plumbing/protocol/packp/capability"
-	"github.com/go-git/go-git/v5/plumbing/protocol/packp/sideband"
 	"github.com/go-git/go-git/v5/plumbing/storer"
-	"github.com/go-git/go-git/v5/plumbing/transport"
-	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
 	"github.com/go-git/go-git/v5/storage/filesystem"
 
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -37,13 +33,6 @@ const (
 
 var commitHash = regexp.MustCompile(`^[0-9a-f]{7,40}$`)
 
-// uploadPack is a connection to git-upload-pack.
-type uploadPack interface {
-	AdvertisedReferencesContext(context.Context) (*packp.AdvRefs, error)
-	UploadPack(context.Context, *packp.UploadPackRequest) (*packp.UploadPackResponse, error)
-	io.Closer
-}
-
 // git fetches one commit, and returns an archive of its files.
 func (s *session) git(ctx context.Context) (none remote.Download, err error) {
 	dir, err := os.MkdirTemp("", "mainstay-fetch-")
@@ -55,16 +44,11 @@ func (s *session) git(ctx context.Context) (none remote.Download, err error) {
 		filesystem.Options{KeepDescriptors: true})
 	defer store.Close()
 	commit, err := s.fetchCommit(ctx, store, dir)
-	if errors.Is(err, transport.ErrAuthenticationRequired) && s.useGitLogin(ctx) {
+	if errors.Is(err, gitclient.ErrDenied) && s.useGitLogin(ctx) {
 		commit, err = s.fetchCommit(ctx, store, dir)
 	}
-	switch {
-	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
-		return none, s.denied()
-	case errors.Is(err, transport.ErrRepositoryNotFound), errors.Is(err, transport.ErrEmptyRemoteRepository):
-		return none, s.statusError(http.StatusNotFound, s.Ref.String())
-	case err != nil:
-		return none, withoutBody(s, err)
+	if err != nil {
+		return none, s.withoutBody(err)
 	}
 	return Archive(ctx, s.Ref, store, commit)
 }
@@ -83,60 +67,54 @@ func Archive(
 	return remote.NewDownload(commit.String(), commit.String(), data), err
 }
 
-// withoutBody removes what a host has sent from an error of go-git.
-func withoutBody(s *session, err error) error {
-	if unexpected, ok := errors.AsType[*plumbing.UnexpectedError](err); ok {
-		if failed, ok := errors.AsType[*githttp.Err](unexpected.Err); ok {
-			return s.statusError(failed.StatusCode(), s.Ref.String())
-		}
-		err = unexpected.Err // it has no Unwrap method
-	}
-	if _, ok := errors.AsType[*packp.ErrUnexpectedData](err); ok {
-		return errors.New("the response is not Git's protocol")
+// withoutBody removes what a host has sent from an error, because the host may be an internal service.
+func (s *session) withoutBody(err error) error {
+	switch {
+	case errors.Is(err, gitclient.ErrDenied):
+		return s.denied()
+	case errors.Is(err, gitclient.ErrNotFound):
+		return s.statusError(http.StatusNotFound, s.Ref.String())
+	case errors.Is(err, gitclient.ErrProtocol):
+		return gitclient.ErrProtocol
 	}
 	return err
 }
 
-func (s *session) connect(ctx context.Context, dir string) (uploadPack, error) {
+// connect returns a connection and all refs. It may put files into dir.
+func (s *session) connect(ctx context.Context, dir string) (conn *gitclient.Conn, _ *gitclient.Refs, err error) {
 	if s.url.Scheme == "ssh" {
-		return s.connectSSH(ctx, dir)
+		conn, err = s.dialSSH(ctx, dir)
+	} else {
+		repository := gitclient.HTTP{URL: remote.PublicURL(s.URL), Transport: s.client.Transport}
+		conn, err = gitclient.DialHTTP(ctx, repository, gitclient.Version0)
 	}
-	endpoint, err := transport.NewEndpoint(remote.PublicURL(s.URL))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return githttp.NewClient(s.client).NewUploadPackSession(endpoint, nil)
+	refs, err := conn.ListRefs()
+	if err != nil {
+		conn.Close()
+	}
+	return conn, refs, err
 }
 
 func (s *session) fetchCommit(ctx context.Context, store *filesystem.Storage, dir string) (plumbing.Hash, error) {
-	conn, err := s.connect(ctx, dir)
+	conn, refs, err := s.connect(ctx, dir)
 	if err != nil {
 		return plumbing.ZeroHash, err
 	}
 	defer conn.Close()
-	refs, err := conn.AdvertisedReferencesContext(ctx)
+	wanted, request, err := s.chooseCommit(refs)
 	if err != nil {
 		return plumbing.ZeroHash, err
 	}
-	request := packp.NewUploadPackRequestFromCapabilities(refs.Capabilities)
-	request.Capabilities.Delete(capability.Sideband)
-	wanted, err := s.chooseCommit(refs, request)
-	if err != nil {
-		return plumbing.ZeroHash, err
-	}
-	response, err := conn.UploadPack(ctx, request)
+	err = conn.Fetch(request, func(pack io.Reader, _ []plumbing.Hash) error {
+		return packfile.UpdateObjectStorage(store, http.MaxBytesReader(nil, io.NopCloser(pack), maxPackBytes))
+	})
 	if err != nil && strings.Contains(err.Error(), "not our ref") { // Git's answer to a commit that it lacks
 		return plumbing.ZeroHash, s.noCommit(wanted)
 	}
 	if err != nil {
-		return plumbing.ZeroHash, err
-	}
-	defer response.Close()
-	var pack io.Reader = http.MaxBytesReader(nil, response, maxPackBytes)
-	if request.Capabilities.Supports(capability.Sideband64k) {
-		pack = sideband.NewDemuxer(sideband.Sideband64k, pack)
-	}
-	if err := packfile.UpdateObjectStorage(store, pack); err != nil {
 		return plumbing.ZeroHash, err
 	}
 	padded := plumbing.NewHash(wanted + strings.Repeat("0", len(plumbing.ZeroHash.String())-len(wanted)))
@@ -156,61 +134,63 @@ func (s *session) noCommit(hash string) error {
 	return remote.Errorf(object.CodeUndeclaredReference, "%s has no commit %s: %s", s.Ref, hash, remedy)
 }
 
-// chooseCommit returns the hash of the commit, which may be abbreviated, and completes the request for it.
-func (s *session) chooseCommit(refs *packp.AdvRefs, request *packp.UploadPackRequest) (string, error) {
+// chooseCommit returns the hash of the commit, which may be abbreviated, and the request for it.
+func (s *session) chooseCommit(refs *gitclient.Refs) (wanted string, request gitclient.Request, _ error) {
 	name, err := s.chooseRef(refs)
-	want, wanted := refs.References[name], cmp.Or(refs.Peeled[name], refs.References[name]).String()
+	want, wanted := refs.Hashes[name], commitOf(refs, name).String()
 	switch {
 	case err != nil:
-		return "", err
-	case name == "HEAD":
-		want, wanted = *refs.Head, refs.Head.String()
+		return "", request, err
+	case name == plumbing.HEAD:
+		want, wanted = refs.Head, refs.Head.String()
 	case name != "":
 	case !commitHash.MatchString(s.Revision):
-		return "", s.statusError(http.StatusNotFound, s.Ref.String())
-	case plumbing.IsHash(s.Revision) && refs.Capabilities.Supports(capability.AllowReachableSHA1InWant):
+		return "", request, gitclient.ErrNotFound
+	case plumbing.IsHash(s.Revision) && refs.Supports("allow-reachable-sha1-in-want"):
 		want, wanted = plumbing.NewHash(s.Revision), s.Revision
 	default: // only the whole history can have the commit
-		for name, hash := range refs.References {
-			if strings.HasPrefix(name, "refs/heads/") || strings.HasPrefix(name, "refs/tags/") {
-				request.Wants = append(request.Wants, hash)
+		for name := range refs.Hashes {
+			if name.IsBranch() || name.IsTag() {
+				request.Refs = append(request.Refs, name)
 			}
 		}
-		return s.Revision, nil
+		return s.Revision, request, nil
 	}
 	request.Wants = []plumbing.Hash{want}
 	if s.Pin != nil && s.Pin.Source != wanted && plumbing.IsHash(s.Pin.Source) {
-		return s.Pin.Source, nil // it must be in the ref's history: hosts also serve the commits of forks
+		return s.Pin.Source, request, nil // it must be in the ref's history: hosts also serve the commits of forks
 	}
-	if refs.Capabilities.Supports(capability.Shallow) {
-		request.Depth = packp.DepthCommits(1)
-		err = request.Capabilities.Set(capability.Shallow)
-	}
-	return wanted, err
+	request.Depth = 1
+	return wanted, request, nil
+}
+
+func commitOf(refs *gitclient.Refs, name plumbing.ReferenceName) plumbing.Hash {
+	return cmp.Or(refs.Peeled[name], refs.Hashes[name])
 }
 
 // chooseRef returns the full name of the requested ref, or "" if there is none.
-func (s *session) chooseRef(refs *packp.AdvRefs) (string, error) {
+func (s *session) chooseRef(refs *gitclient.Refs) (plumbing.ReferenceName, error) {
 	if s.Revision == "" && s.Version != "" {
 		var tags []string
-		for _, name := range slices.Sorted(maps.Keys(refs.References)) {
-			tag, isTag := strings.CutPrefix(name, "refs/tags/")
+		for _, name := range slices.Sorted(maps.Keys(refs.Hashes)) {
+			tag, isTag := strings.CutPrefix(name.String(), "refs/tags/")
 			if s.Pin == nil && tag != s.Version && strings.Trim(tag, "0123456789") == "" {
 				continue // a build number or a date would count as the highest version
 			}
-			if isTag && (s.Pin == nil || cmp.Or(refs.Peeled[name], refs.References[name]).String() == s.Pin.Source) {
+			if isTag && (s.Pin == nil || commitOf(refs, name).String() == s.Pin.Source) {
 				tags = append(tags, tag)
 			}
 		}
 		tag, err := s.newest(tags, s.Version)
-		return "refs/tags/" + tag, err
+		return plumbing.NewTagReferenceName(tag), err
 	}
-	if cmp.Or(s.Revision, "HEAD") == "HEAD" && refs.Head != nil {
-		return "HEAD", nil
+	if cmp.Or(s.Revision, "HEAD") == "HEAD" && !refs.Head.IsZero() {
+		return plumbing.HEAD, nil
 	}
 	for _, prefix := range []string{"", "refs/heads/", "refs/tags/"} {
-		if _, ok := refs.References[prefix+s.Revision]; ok && !plumbing.IsHash(s.Revision) {
-			return prefix + s.Revision, nil
+		name := plumbing.ReferenceName(prefix + s.Revision)
+		if _, ok := refs.Hashes[name]; ok && !plumbing.IsHash(s.Revision) {
+			return name, nil
 		}
 	}
 	return "", nil

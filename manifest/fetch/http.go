@@ -112,9 +112,8 @@ func checkRedirect(req *http.Request, via []*http.Request) error {
 // RoundTrip adds the credentials if a request goes to a trusted origin. Registries have a login of their own.
 func (s *session) RoundTrip(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
-	req.Header.Set("User-Agent", "mainstay")
-	if s.Type == remote.Git { // some hosts respond to other clients with a web page
-		req.Header.Set("User-Agent", "git/2.0 (mainstay)")
+	if s.Type != remote.Git { // package gitclient has set its own
+		req.Header.Set("User-Agent", "mainstay")
 	}
 	for _, origin := range s.trusted {
 		if sameOrigin(origin, req.URL) {

@@ -3,70 +3,52 @@ package fetch
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/go-git/go-git/v5/plumbing/format/pktline"
-	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
-	"github.com/go-git/go-git/v5/plumbing/transport"
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
-// sshUploadPack runs git-upload-pack over SSH. go-git's own transport can neither check addresses nor be canceled.
-type sshUploadPack struct {
-	net.Conn
-	in  io.WriteCloser
-	out io.Reader
-}
-
-// connectSSH may put files into dir. The connection closes when ctx is done.
-func (s *session) connectSSH(ctx context.Context, dir string) (uploadPack, error) {
-	address := net.JoinHostPort(s.url.Hostname(), cmp.Or(s.url.Port(), "22"))
-	config, err := s.sshConfig(address, dir)
-	if err != nil {
+// dialSSH may put files into dir.
+func (s *session) dialSSH(ctx context.Context, dir string) (_ *gitclient.Conn, err error) {
+	repository := gitclient.SSH{
+		Address: net.JoinHostPort(s.url.Hostname(), cmp.Or(s.url.Port(), "22")),
+		Path:    s.url.Path,
+		User:    cmp.Or(s.url.User.Username(), "git"),
+		Dial:    s.rule.Dial,
+	}
+	if !strings.Contains(s.URL, ":/") || strings.HasPrefix(repository.Path, "/~") { // relative to the user's home
+		repository.Path = strings.TrimPrefix(repository.Path, "/")
+	}
+	if strings.ContainsAny(repository.Path, "'\n") || strings.HasPrefix(repository.Path, "-") {
+		return nil, remote.Errorf(object.CodeInvalidValue, "%s is not a valid address of a repository", s.Ref)
+	}
+	home, _ := os.UserHomeDir()
+	if repository.KnownHosts, err = s.knownHosts(home, dir); err != nil {
 		return nil, err
 	}
-	conn, err := s.rule.Dial(ctx, "tcp", address)
-	if err != nil {
+	if repository.Keys, err = s.sshKeys(home); err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { conn.Close() })
-	secure, channels, requests, err := ssh.NewClientConn(conn, address, config)
+	conn, err := gitclient.DialSSH(ctx, repository, gitclient.Version0)
 	switch {
 	case knownhosts.IsHostKeyChanged(err), knownhosts.IsHostUnknown(err):
 		return nil, remote.Unavailable(remote.HostOf(s.URL), "its SSH host key is not in known_hosts")
-	case err != nil && strings.Contains(err.Error(), "unable to authenticate"):
+	case err != nil && gitclient.IsKeyRefused(err):
 		return nil, s.denied()
-	case err != nil:
-		return nil, err
 	}
-	command, err := ssh.NewClient(secure, channels, requests).NewSession()
-	if err != nil {
-		return nil, err
-	}
-	in, inErr := command.StdinPipe()
-	out, outErr := command.StdoutPipe()
-	name := s.url.Path
-	if !strings.Contains(s.URL, ":/") || strings.HasPrefix(name, "/~") { // relative to the user's home
-		name = strings.TrimPrefix(name, "/")
-	}
-	if strings.ContainsAny(name, "'\n") || strings.HasPrefix(name, "-") {
-		return nil, remote.Errorf(object.CodeInvalidValue, "%s is not a valid address of a repository", s.Ref)
-	}
-	return &sshUploadPack{conn, in, out}, errors.Join(inErr, outErr, command.Start("git-upload-pack '"+name+"'"))
+	return conn, err
 }
 
-func (s *session) sshConfig(address, dir string) (*ssh.ClientConfig, error) {
-	home, _ := os.UserHomeDir()
+func (s *session) knownHosts(home, dir string) (*knownhosts.HostKeyDB, error) {
 	known := s.secret["known_hosts"]
 	if known == nil {
 		own, _ := os.ReadFile(filepath.Join(home, ".ssh", "known_hosts"))
@@ -81,13 +63,7 @@ func (s *session) sshConfig(address, dir string) (*ssh.ClientConfig, error) {
 	if err != nil {
 		return nil, remote.Errorf(object.CodeInvalidValue, "%s: known_hosts is not valid", s.Ref)
 	}
-	signers, err := s.sshKeys(home)
-	return &ssh.ClientConfig{
-		User:              cmp.Or(s.url.User.Username(), "git"),
-		Auth:              []ssh.AuthMethod{ssh.PublicKeys(signers...)},
-		HostKeyCallback:   hosts.HostKeyCallback(),
-		HostKeyAlgorithms: hosts.HostKeyAlgorithms(address),
-	}, err
+	return hosts, nil
 }
 
 func (s *session) sshKeys(home string) (signers []ssh.Signer, err error) {
@@ -104,28 +80,10 @@ func (s *session) sshKeys(home string) (signers []ssh.Signer, err error) {
 	if agent, err := gitssh.NewSSHAgentAuth("git"); err == nil {
 		signers, _ = agent.Callback() // the files below may do
 	}
-	for _, name := range []string{"id_ed25519", "id_ecdsa", "id_rsa"} {
+	for _, name := range gitclient.DefaultKeyFiles {
 		if keys, err := gitssh.NewPublicKeysFromFile("", filepath.Join(home, ".ssh", name), ""); err == nil {
 			signers = append(signers, keys.Signer)
 		}
 	}
 	return signers, nil
-}
-
-func (u *sshUploadPack) AdvertisedReferencesContext(context.Context) (*packp.AdvRefs, error) {
-	refs := packp.NewAdvRefs()
-	err := refs.Decode(u.out)
-	if errors.Is(err, packp.ErrEmptyInput) || errors.Is(err, packp.ErrEmptyAdvRefs) {
-		return nil, transport.ErrRepositoryNotFound
-	}
-	transport.FilterUnsupportedCapabilities(refs.Capabilities)
-	return refs, err
-}
-
-func (u *sshUploadPack) UploadPack(_ context.Context, r *packp.UploadPackRequest) (*packp.UploadPackResponse, error) {
-	if err := errors.Join(r.UploadRequest.Encode(u.in), pktline.NewEncoder(u.in).EncodeString("done\n")); err != nil {
-		return nil, err
-	}
-	response := packp.NewUploadPackResponse(r)
-	return response, response.Decode(io.NopCloser(u.out))
 }

@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -56,9 +57,7 @@ func (s *Surveyor) guessClients(db source.ID, declaredBy *source.Application) {
 		}
 		v := s.Of(app)
 		v.Raise(Unchecked, "may need the database "+db.String()+" (a guess: a Secret could hold its address)")
-		if !slices.Contains(v.GuessedDatabases, db) {
-			v.GuessedDatabases = append(v.GuessedDatabases, db)
-		}
+		v.GuessedDatabases = lists.AppendNew(v.GuessedDatabases, db)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	control "github.com/moby/buildkit/api/services/control"
+
+	"github.com/mainstay-cluster/mainstay/internal/times"
 )
 
 // Record is an entry of the engine's build cache, which all users of the engine share.
@@ -39,7 +41,7 @@ func (c *Client) Records(ctx context.Context) (records []Record, err error) {
 			InUse:       u.InUse,
 			Created:     u.CreatedAt.AsTime(),
 		}
-		r.Used = later(r.Created, u.LastUsedAt.AsTime())
+		r.Used = times.Later(r.Created, u.LastUsedAt.AsTime())
 		//lint:ignore SA1019 Docker Engine 20.10 sends only this field.
 		if parent := u.Parent; parent != "" {
 			r.Parents = append(r.Parents, parent)
@@ -47,13 +49,6 @@ func (c *Client) Records(ctx context.Context) (records []Record, err error) {
 		records = append(records, r)
 	}
 	return records, nil
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // Prune removes records, except for those that are in use or that other records are based on.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -32,7 +33,7 @@ func (m *Manager) checkClaimsReleased(_ context.Context, s *hook.Start) error {
 		key := types.NamespacedName{Namespace: s.Pod.Namespace, Name: claim}
 		for _, other := range m.node.Pods() {
 			isCompanion := other.UID == s.Pod.UID || slices.Contains(s.Config.Companions[claim], other.UID)
-			isStopping := other.IsTerminating && !other.HasVacated
+			isStopping := other.IsTerminating && !wakeup.IsClosed(other.Vacated)
 			if !isCompanion && isStopping && provision.UsesClaim(other.Pod, key) {
 				err := fmt.Errorf("%s uses it, and is still terminating", wording.Short(other.Pod))
 				return &runtime.MountError{Volume: volume, Err: err}

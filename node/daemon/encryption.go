@@ -2,16 +2,15 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
@@ -116,7 +115,7 @@ func (n *Node) gatewaySubscriber(port uint16, serve func(net.Listener)) routing.
 		if err != nil || opened[gateway] {
 			return nil
 		}
-		config := net.ListenConfig{Control: allowMissingAddress}
+		config := net.ListenConfig{Control: hostnet.FreeBind}
 		listener, err := config.Listen(ctx, "tcp4", netip.AddrPortFrom(gateway, port).String())
 		if err != nil {
 			return err
@@ -126,12 +125,4 @@ func (n *Node) gatewaySubscriber(port uint16, serve func(net.Listener)) routing.
 		return nil
 	}
 	return routing.Subscriber{Name: "agent's port", Apply: apply}
-}
-
-// allowMissingAddress lets a socket bind to an address that the host does not have yet.
-func allowMissingAddress(_, _ string, socket syscall.RawConn) (err error) {
-	controlErr := socket.Control(func(fd uintptr) {
-		err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
-	})
-	return errors.Join(controlErr, err)
 }

@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // TestMain has put these tests into a network namespace of their own. No periodic check runs in them.

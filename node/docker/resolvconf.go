@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -105,7 +106,7 @@ func podResolvConf(p *corev1.Pod, cluster []netip.Addr, host resolvConf) resolvC
 		if p.Spec.DNSConfig != nil {
 			// The Pod's own nameservers are more important than the cluster's second nameserver.
 			own := append([]string{cluster[0].String()}, p.Spec.DNSConfig.Nameservers...)
-			remaining := maxNameservers + 1 - len(unique(own))
+			remaining := maxNameservers + 1 - len(lists.AppendNew(nil, own...))
 			cluster = cluster[:max(1, min(len(cluster), remaining))]
 		}
 		for _, server := range cluster {
@@ -162,9 +163,9 @@ func withOption(options []string, added string) []string {
 
 // truncated removes duplicates and everything beyond the limits of resolvers.
 func (r resolvConf) truncated() resolvConf {
-	r.nameservers = unique(r.nameservers)
+	r.nameservers = lists.AppendNew(nil, r.nameservers...)
 	r.nameservers = r.nameservers[:min(len(r.nameservers), maxNameservers)]
-	r.searches = unique(r.searches)
+	r.searches = lists.AppendNew(nil, r.searches...)
 	r.searches = slices.DeleteFunc(r.searches[:min(len(r.searches), maxSearches)], func(domain string) bool {
 		return len(domain) > validation.DNS1123SubdomainMaxLength // glibc 2.28 would abort the program
 	})
@@ -172,16 +173,6 @@ func (r resolvConf) truncated() resolvConf {
 		r.searches = r.searches[:len(r.searches)-1]
 	}
 	return r
-}
-
-// unique returns the list without duplicates, in the same order.
-func unique(list []string) (kept []string) {
-	for _, s := range list {
-		if !slices.Contains(kept, s) {
-			kept = append(kept, s)
-		}
-	}
-	return kept
 }
 
 // writeResolvConf writes the Pod's resolv.conf into its directory and returns its path, or "" if the Pod uses the

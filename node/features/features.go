@@ -91,6 +91,7 @@ func (c Config) List(node *hook.Node) []hook.Feature {
 		writes.Feature(c.Runtime),
 		imageManager.Feature(),
 		successors.Feature(node, c.Runtime),
+		successors.Handover(node),
 		shortages.Feature(),
 		deletedLogs.Feature(),
 		jobresults.Feature(node, c.Runtime),

@@ -63,6 +63,8 @@ type Steps struct {
 	AfterStart   func(*Start)
 	// BeforeRemoval is called when the containers of a deleted Pod have exited.
 	BeforeRemoval func(context.Context, *Removal)
+	// MustVacate asks that a Pod frees its address, host ports and volumes before the slow part of its removal.
+	MustVacate func(*corev1.Pod) bool
 }
 
 // ImageSource provides images that no registry has.

@@ -64,7 +64,8 @@ type Pod struct {
 	*corev1.Pod
 	IsTerminating bool // a server wants it removed, or does not know it
 	IsFinished    bool // it will not restart
-	HasVacated    bool // it is being removed, and only its sandbox is left
+	// Vacated is closed once only the sandbox of a Pod is left. See Steps.MustVacate.
+	Vacated <-chan struct{}
 }
 
 // PodImages returns the images that the Pods on the node run, mount, or are about to run.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // store writes to the engine in the background. A slow engine must not delay a poll, which is the node's heartbeat.

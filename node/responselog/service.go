@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 )
 
@@ -58,11 +59,7 @@ func (s *Service) SetEndpoints(logs []*Log, now time.Time) {
 func (s *Service) updateReferences(now time.Time) {
 	var logs []*Log
 	for _, e := range s.endpoints {
-		for _, log := range e.references(now) {
-			if !slices.Contains(logs, log) {
-				logs = append(logs, log)
-			}
-		}
+		logs = lists.AppendNew(logs, e.references(now)...)
 		if len(logs) >= maxPredecessors {
 			break
 		}

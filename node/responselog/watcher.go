@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (

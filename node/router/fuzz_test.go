@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 // FuzzPath checks that a backend gets the path that rules have matched, and that each offset in the cleaned path has
@@ -18,7 +20,7 @@ func FuzzPath(f *testing.F) {
 			return
 		}
 		raw := rawPath(u)
-		clean := cleanPath(unescape(raw))
+		clean := cleanPath(ingress.Decode(raw))
 		if cleanPath(clean) != clean || strings.Contains(clean+"/", "/../") {
 			t.Errorf("the cleaned path is %q", clean)
 		}
@@ -32,7 +34,7 @@ func FuzzPath(f *testing.F) {
 		escapesPrefix("/app/", raw)
 		var sent url.URL
 		setRawPath(&sent, raw)
-		if got := cleanPath(unescape(sent.RequestURI())); got != clean {
+		if got := cleanPath(ingress.Decode(sent.RequestURI())); got != clean {
 			t.Errorf("the backend gets %q, but rules match %q", got, clean)
 		}
 	})

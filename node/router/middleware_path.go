@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 // unreservedEscape matches the escapes of the characters that need none (RFC 3986, 2.3).
@@ -13,9 +15,9 @@ var unreservedEscape = regexp.MustCompile(`(?i)%(2[de]|3[0-9]|[46][1-9a-f]|[57][
 // service decides by the path, so it and the backend must understand it alike. normalizePath reports whether they will.
 func (x *exchange) normalizePath() bool {
 	if strings.ContainsAny(x.rawPath, "%.") || strings.Contains(x.rawPath, "//") {
-		x.rawPath = cleanPath(unreservedEscape.ReplaceAllStringFunc(x.rawPath, unescape))
+		x.rawPath = cleanPath(unreservedEscape.ReplaceAllStringFunc(x.rawPath, ingress.Decode))
 	}
-	return !mayTraverse(x.rawPath) && cleanPath(unescape(x.rawPath)) == x.path
+	return !mayTraverse(x.rawPath) && cleanPath(ingress.Decode(x.rawPath)) == x.path
 }
 
 // mayTraverse reports whether any backend might find the segment ".." in a raw path.
@@ -76,7 +78,7 @@ func (r *route) editPath(raw string) (edited string, ok bool) {
 func (r *route) splitPaths(raw string) (paths []string) {
 	for i := range r.middlewares {
 		if m := &r.middlewares[i]; m.Path != nil && m.Path.Strip {
-			normal := cleanPath(unreservedEscape.ReplaceAllStringFunc(raw, unescape))
+			normal := cleanPath(unreservedEscape.ReplaceAllStringFunc(raw, ingress.Decode))
 			if rest, stripped, matches := m.editPath(normal); matches {
 				paths = append(paths, strings.TrimSuffix(stripped, "/")+rest)
 			}

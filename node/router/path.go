@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 // A path has two forms here. The raw form is as in a URL, with escapes, and is what backends get. The cleaned form is
@@ -26,7 +28,7 @@ func rawPath(u *url.URL) string {
 
 // setRawPath makes net/http send exactly this path.
 func setRawPath(u *url.URL, raw string) {
-	u.Path, u.RawPath, u.Opaque = unescape(raw), "", raw
+	u.Path, u.RawPath, u.Opaque = ingress.Decode(raw), "", raw
 	if strings.HasPrefix(raw, "//") { // as Opaque, it would be sent as a host name
 		u.RawPath, u.Opaque = escape(raw, needsEscaping), ""
 	}
@@ -65,14 +67,6 @@ func isEscape(text string) bool {
 		strings.IndexByte(digits, text[1]) >= 0 && strings.IndexByte(digits, text[2]) >= 0
 }
 
-// unescape decodes a raw path. Text with an invalid escape is returned as it is.
-func unescape(raw string) string {
-	if decoded, err := url.PathUnescape(raw); err == nil {
-		return decoded
-	}
-	return raw
-}
-
 // cleanPath returns a decoded path as a backend is likely to understand it: without empty segments, "." and "..".
 func cleanPath(p string) string {
 	if !strings.Contains(p, "//") && !strings.Contains(p, "/.") && strings.HasPrefix(p, "/") {
@@ -89,7 +83,7 @@ func cleanPath(p string) string {
 // rawOffsets maps offsets in the cleaned form of a path, up to and including its length, to offsets in the raw form.
 // Text that cleaning removes is attributed to the text that follows it.
 func rawOffsets(raw string) []int {
-	decoded := unescape(raw)
+	decoded := ingress.Decode(raw)
 	ends := make([]int, 0, len(decoded)) // where each byte of decoded ends in raw
 	for pos := 0; pos < len(raw); {
 		if isEscape(raw[pos:]) {
@@ -184,7 +178,7 @@ var keepSlashes = strings.NewReplacer("%2F", "%252F", "%2f", "%252f")
 func interpretations(raw string) (all []string, ok bool) {
 	all, ok = rawInterpretations(raw)
 	for i, p := range all {
-		all[i] = unescape(keepSlashes.Replace(p))
+		all[i] = ingress.Decode(keepSlashes.Replace(p))
 	}
 	return all, ok
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 // routeWithFilter returns an HTTPRoute whose rule for a prefix has one filter.
@@ -203,9 +205,9 @@ func TestPathRewriteKeepsRandomPathsInPrefix(t *testing.T) {
 				target += parts[random.IntN(len(parts))]
 			}
 			w := d.send(fromOutside, "GET 80 a "+target)
-			got := strings.TrimSuffix(cleanPath(unescape(strings.TrimPrefix(w.Body.String(), "web "))), "/")
-			want := strings.TrimSuffix("/new"+strings.TrimPrefix(cleanPath(unescape(target)), "/strip"), "/")
-			refused := w.Code != http.StatusOK && strings.Contains(unescape(target), "..")
+			got := strings.TrimSuffix(cleanPath(ingress.Decode(strings.TrimPrefix(w.Body.String(), "web "))), "/")
+			want := strings.TrimSuffix("/new"+strings.TrimPrefix(cleanPath(ingress.Decode(target)), "/strip"), "/")
+			refused := w.Code != http.StatusOK && strings.Contains(ingress.Decode(target), "..")
 			if !refused && got != want {
 				t.Errorf("%s: %s gives %d %s", kind, target, w.Code, w.Body)
 			}

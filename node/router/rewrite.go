@@ -93,7 +93,7 @@ func escapesPrefix(prefix, rest string) bool {
 	if trimmed := strings.TrimRight(prefix, "."); strings.HasSuffix(trimmed, "/") {
 		rest = prefix[len(trimmed)-1:] + rest // rest begins a segment, or completes a ".."
 	}
-	if !strings.Contains(unescape(rest), "..") {
+	if !strings.Contains(ingress.Decode(rest), "..") {
 		return false
 	}
 	all, ok := rawInterpretations(marker + rest)

@@ -24,8 +24,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/gctune"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // gcPercent lets garbage grow to four times the live heap, which is small. Compared with Go's default, this setting

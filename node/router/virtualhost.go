@@ -238,7 +238,7 @@ func queryParameter(query, name string) (value string, present bool) {
 // queryValues yields the values of a query parameter. url.ParseQuery would skip a parameter with a semicolon or an
 // invalid escape, but the backend still receives it.
 func queryValues(query, name string) iter.Seq[string] {
-	decode := func(text string) string { return unescape(strings.ReplaceAll(text, "+", " ")) }
+	decode := func(text string) string { return ingress.Decode(strings.ReplaceAll(text, "+", " ")) }
 	return func(yield func(string) bool) {
 		for pair := range strings.SplitSeq(query, "&") {
 			if key, value, _ := strings.Cut(pair, "="); decode(key) == name && !yield(decode(value)) {

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (

@@ -1,5 +1,5 @@
 // Package successors starts the sandbox of a Pod's successor while its image is being built or pulled, so that clients
-// need not wait for that later. Nothing else depends on it. Start at Feature.
+// need not wait for that later. Start at Feature, and at Handover.
 package successors
 
 import (
@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // keepUnannounced is how long a sandbox outlasts its announcement, which ends shortly before its Pod arrives.

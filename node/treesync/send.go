@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // Send serves one pass of a Receiver from a directory, which may change meanwhile. It closes conn.

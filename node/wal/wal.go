@@ -18,9 +18,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // copyInterval is how much of a database's writes are lost with its node, apart from the time for an upload.

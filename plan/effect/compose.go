@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -64,9 +65,7 @@ func (p *PodReport) Outages() (all []Outage) {
 		if part, ok := p.ComposeServices[service]; ok {
 			o.Title, o.Noun = part.String(), composeWords.Pod
 		}
-		if !slices.Contains(all, o) {
-			all = append(all, o)
-		}
+		all = lists.AppendNew(all, o)
 	}
 	return all
 }

@@ -22,7 +22,7 @@ const maxListedPorts = 10
 
 // ipv6Notes returns a note for each object with ports that other hosts can newly reach, if a commit turns IPv6 on.
 func ipv6Notes(desired []plan.Desired, r state.Reader) (notes []object.Problem) {
-	cluster := desiredCluster(desired)
+	cluster := plan.DesiredCluster(desired)
 	if !cluster.Network().IPv6 || tables.Cluster(r).Network().IPv6 {
 		return nil
 	}
@@ -40,16 +40,6 @@ func ipv6Notes(desired []plan.Desired, r state.Reader) (notes []object.Problem) 
 		}
 	}
 	return notes
-}
-
-// desiredCluster returns the commit's Cluster, or nil.
-func desiredCluster(desired []plan.Desired) *object.Cluster {
-	for i := range desired {
-		if cluster, ok := desired[i].Object.(*object.Cluster); ok {
-			return cluster
-		}
-	}
-	return nil
 }
 
 func listPorts(d *plan.Desired, ports []string) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -96,10 +97,7 @@ func (h *Heartbeats) enqueue(node string, at time.Time) {
 		h.unsent[node] = at
 	}
 	h.mu.Unlock()
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(h.wake)
 }
 
 // drain removes and returns the heartbeats to send.

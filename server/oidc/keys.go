@@ -15,6 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (
@@ -114,10 +115,7 @@ func (c *keyCache) cached(id string) (keys keySet, next <-chan struct{}, err err
 	case failing:
 		return nil, nil, c.err
 	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(c.wake)
 	return keys, c.next, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -22,9 +23,7 @@ import (
 // Revoke makes a server's certificates invalid.
 func Revoke(tx *state.Txn, name string) {
 	state.Edit(tx, state.Key{Name: object.AuthorityName}, func(ca *object.Authority) {
-		if !slices.Contains(ca.Spec.Revoked, name) {
-			ca.Spec.Revoked = append(ca.Spec.Revoked, name)
-		}
+		ca.Spec.Revoked = lists.AppendNew(ca.Spec.Revoked, name)
 	})
 }
 

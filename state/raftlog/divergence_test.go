@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -173,7 +174,7 @@ func TestEntryAfterSnapshotCanBeReplaced(t *testing.T) {
 		trimmed := make(chan struct{}, 1)
 		members, network, acked := clusterAfterInstallSnapshot(t, func(point string) error {
 			if point == "after "+opCompact {
-				notify(trimmed)
+				wakeup.Send(trimmed)
 			}
 			if address := alone.Load(); address != nil && point == "after append an entry of raft's own" {
 				alone.Store(nil)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -48,7 +49,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 		runtime.Goexit() // Returning would skip the entry, because raft cannot handle an error here.
 	}
 	if f.bytesSinceSnapshot.Add(int64(state.EntrySize(entry.Data))); entry.Index >= f.replayEnd && f.snapshotDue() {
-		notify(f.snapshotWanted)
+		wakeup.Send(f.snapshotWanted)
 	}
 	return results // Append receives them from the entry's future
 }
@@ -62,15 +63,7 @@ func (f *fsm) snapshotDue() bool {
 }
 
 // StoreConfiguration implements raft.ConfigurationStore.
-func (f *fsm) StoreConfiguration(uint64, raft.Configuration) { notify(f.membersChanged) }
-
-// notify signals c without blocking.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (f *fsm) StoreConfiguration(uint64, raft.Configuration) { wakeup.Send(f.membersChanged) }
 
 func (f *fsm) apply(entry *raft.Log) (results []error, err error) {
 	defer func() {
@@ -95,7 +88,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.bytesSinceSnapshot.Store(0)
 	f.snapshotVersion.Store(uint64(f.store.View().Version))
-	notify(f.membersChanged)
+	wakeup.Send(f.membersChanged)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (
@@ -198,7 +199,7 @@ func (l *Log) snapshotWhenDue(ctx context.Context) {
 			if backoff.Sleep(ctx, snapshotRetry) {
 				// Make a snapshot due, even if the failed one was partly written.
 				l.fsm.bytesSinceSnapshot.Add(l.fsm.snapshotBytes)
-				notify(l.fsm.snapshotWanted)
+				wakeup.Send(l.fsm.snapshotWanted)
 			}
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 )
 
 // unclaimedAge is the age at which a site without an owner counts as abandoned. A running test claims its site
@@ -143,9 +145,7 @@ func (s *site) processes() []int {
 	}
 	for i := 0; i < len(found); i++ {
 		for _, child := range children[found[i]] {
-			if !slices.Contains(found, child) {
-				found = append(found, child)
-			}
+			found = lists.AppendNew(found, child)
 		}
 	}
 	slices.Reverse(found)

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 )
 
 // The ports on which nodes serve the hosts of Ingresses.
@@ -146,7 +147,8 @@ func Join(parts ...ingress.Host) *ingress.Host {
 	for _, part := range parts[1:] {
 		host.Rules = append(host.Rules, part.Rules...)
 		if part.TLS != nil && host.TLS != nil {
-			host.TLS = &ingress.TLS{Certificates: union(host.TLS.Certificates, part.TLS.Certificates)}
+			all := lists.AppendNew(slices.Clone(host.TLS.Certificates), part.TLS.Certificates...)
+			host.TLS = &ingress.TLS{Certificates: all}
 		}
 		if host.FallbackLimit == "" ||
 			slices.Contains(slices.Collect(ingress.BroaderHosts(host.FallbackLimit)), part.FallbackLimit) {
@@ -155,17 +157,6 @@ func Join(parts ...ingress.Host) *ingress.Host {
 	}
 	ingress.Sort(host.Rules, host.Name)
 	return &host
-}
-
-// union returns first, followed by the elements of second that are not in first.
-func union(first, second []ingress.Secret) []ingress.Secret {
-	all := slices.Clone(first)
-	for _, secret := range second {
-		if !slices.Contains(all, secret) {
-			all = append(all, secret)
-		}
-	}
-	return all
 }
 
 // Route is the rule for one path of an Ingress's host.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // minReportInterval is the shortest time between two reports, as in a real agent.
@@ -49,10 +50,7 @@ func (a *Agent) ReadyPods() (uids []types.UID) {
 }
 
 func (a *Agent) signal() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(a.wake)
 }
 
 // reportLoop sends all unsent statuses, at most one report every minReportInterval. After an error, it retries those

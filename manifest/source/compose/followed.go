@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
@@ -78,9 +79,7 @@ func checkFollowed(projects []*Project) {
 			}
 			problem := r.Place.Problem(object.CodeAdmissionDenied, "%s: %s", r.Key, why)
 			problem.Prefixed = true
-			if !slices.Contains(p.conflict, problem) {
-				p.conflict = append(p.conflict, problem)
-			}
+			p.conflict = lists.AppendNew(p.conflict, problem)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
@@ -218,11 +219,7 @@ func (o *origins) files(from *origin) []string {
 		}
 	}
 	if overlay := o.build.root.overlay; overlay != nil {
-		for _, name := range overlay.madeOf {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
+		names = lists.AppendNew(names, overlay.madeOf...)
 	}
 	return names
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -170,9 +171,7 @@ func isForeign(pos yamltree.Position) bool { return pos.Line>>lineBits > 0 }
 
 // position returns the foreign position of a place.
 func (o *overlayInfo) position(place source.Place) yamltree.Position {
-	if !slices.Contains(o.paths, place.Path) {
-		o.paths = append(o.paths, place.Path)
-	}
+	o.paths = lists.AppendNew(o.paths, place.Path)
 	place.Line |= (slices.Index(o.paths, place.Path) + 1) << lineBits
 	o.positions = append(o.positions, place.Position)
 	return place.Position

@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -40,9 +41,7 @@ func (o *origins) orphans(l *layer) (fields []string) {
 	applies := map[string]bool{}
 	for _, p := range o.patches(l) {
 		applies[p.field] = applies[p.field] || p.optional || exists(p.selects)
-		if !slices.Contains(fields, p.field) {
-			fields = append(fields, p.field)
-		}
+		fields = lists.AppendNew(fields, p.field)
 	}
 	fields = slices.DeleteFunc(fields, func(field string) bool { return applies[field] })
 	for i, r := range l.Replicas {

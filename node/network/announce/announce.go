@@ -17,7 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 const (

@@ -17,8 +17,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -81,21 +82,12 @@ func (r *Relay) replaceListener(listener net.Listener) {
 }
 
 func listenAt(ctx context.Context, gateway netip.Addr) (net.Listener, error) {
-	config := net.ListenConfig{Control: allowMissingAddress}
+	config := net.ListenConfig{Control: hostnet.FreeBind}
 	listener, err := config.Listen(ctx, "tcp4", netip.AddrPortFrom(gateway, defaultPort).String())
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return config.Listen(ctx, "tcp4", netip.AddrPortFrom(gateway, 0).String())
 	}
 	return listener, err
-}
-
-// allowMissingAddress lets a socket listen before the Pod network has been set up.
-func allowMissingAddress(_, _ string, c syscall.RawConn) error {
-	var sockoptErr error
-	err := c.Control(func(fd uintptr) {
-		sockoptErr = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
-	})
-	return errors.Join(err, sockoptErr)
 }
 
 // Run relays connections until ctx is done.

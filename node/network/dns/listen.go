@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 )
 
 // listener holds the two sockets of an address.
@@ -30,7 +31,7 @@ type listener struct {
 
 // listen opens both sockets, even if no interface has the address yet: the bridge may be created later.
 func listen(ctx context.Context, address netip.AddrPort) (*listener, error) {
-	config := net.ListenConfig{Control: freeBind}
+	config := net.ListenConfig{Control: hostnet.FreeBind}
 	udp, err := config.ListenPacket(ctx, "udp", address.String())
 	if err != nil {
 		return nil, err
@@ -84,14 +85,6 @@ func growReceiveBuffer(conn *net.UDPConn) {
 			_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUFFORCE, receiveBufferBytes)
 		})
 	}
-}
-
-func freeBind(_, _ string, c syscall.RawConn) error {
-	var sockoptErr error
-	err := c.Control(func(fd uintptr) {
-		sockoptErr = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
-	})
-	return errors.Join(err, sockoptErr)
 }
 
 const (

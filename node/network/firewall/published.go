@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/network/iptables"
@@ -131,7 +132,7 @@ func describeExposure(table iptables.Table, published []flow, host []hostAddress
 			match = "-i " + f.packet.In + " " + match
 		}
 		command := fmt.Sprintf("%s -I %s %d %s -j DROP", iptables.IPv4, iptables.DockerUser, block.Position, match)
-		ports, commands = appendNew(ports, f.port.String()), appendNew(commands, command)
+		ports, commands = lists.AppendNew(ports, f.port.String()), lists.AppendNew(commands, command)
 	}
 	if first == nil {
 		return nil

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
@@ -52,7 +53,7 @@ func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	if served.hasIPv6 {
 		visitors = served.visitorFlows(outsideIPv6, routeTo)
 		ipv6Table := p.tableOrLog(p.rules.List(ctx, iptables.IPv6))
-		dropped = appendNew(dropped, describeDrops(iptables.IPv6, ipv6Table, visitors)...)
+		dropped = lists.AppendNew(dropped, describeDrops(iptables.IPv6, ipv6Table, visitors)...)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,10 +107,10 @@ func describeDrops(program iptables.Program, table iptables.Table, flows []flow)
 		if len(ports[problem]) == maxPortsInMessage {
 			continue
 		}
-		problems = appendNew(problems, problem)
-		commands[problem] = appendNew(commands[problem], command)
+		problems = lists.AppendNew(problems, problem)
+		commands[problem] = lists.AppendNew(commands[problem], command)
 		if f.port.number != 0 {
-			ports[problem] = appendNew(ports[problem], f.port.String())
+			ports[problem] = lists.AppendNew(ports[problem], f.port.String())
 		}
 	}
 	for _, problem := range problems {
@@ -136,13 +137,4 @@ func remedy(program iptables.Program, table iptables.Table, f flow, block *iptab
 		return culprit, fmt.Sprintf("%s -I %s %d %s -j ACCEPT", program, f.chain, block.Position, f.match)
 	}
 	return culprit, fmt.Sprintf("%s -I %s %s -j ACCEPT", program, f.chain, f.match)
-}
-
-func appendNew(list []string, items ...string) []string {
-	for _, item := range items {
-		if !slices.Contains(list, item) {
-			list = append(list, item)
-		}
-	}
-	return list
 }

@@ -16,8 +16,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/responselog"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // Packets are read in batches of at most batchSize, with batchPause between them. That bounds the CPU time.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // Loopback listens at 127.0.0.1 on the node ports of Services, for the node's own processes. Forwarding these

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 // propagationDelay is the minimum time that other nodes get to stop sending connections to a Pod after this node has

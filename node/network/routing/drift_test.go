@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 )
 
 func TestDriftIsCorrectedWithoutSpinning(t *testing.T) {

@@ -2,11 +2,11 @@ package runtimetest
 
 import (
 	"context"
-	"slices"
 	"sync"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
+	"github.com/mainstay-cluster/mainstay/internal/wakeup"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // listener holds the events that one Events sequence has not yielded yet. Duplicates are dropped, which bounds the
@@ -35,9 +35,7 @@ func (f *Fake) unlisten(l *listener) {
 func (l *listener) add(e runtime.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !slices.Contains(l.pending, e) {
-		l.pending = append(l.pending, e)
-	}
+	l.pending = lists.AppendNew(l.pending, e)
 	l.wake.Send()
 }
 

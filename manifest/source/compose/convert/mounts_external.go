@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -38,7 +39,7 @@ func connectVolumes(all []Exports, imports []Imports) {
 			owner := owners[id][0]
 			lender := all[owner].namespace + "/" + all[owner].volumes[id]
 			imports[i].Lenders = withEntry(imports[i].Lenders, id.name, lender)
-			imports[owner].Lent = appendNew(imports[owner].Lent, id.name)
+			imports[owner].Lent = lists.AppendNew(imports[owner].Lent, id.name)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -104,7 +105,7 @@ func (s *fileStore) storeFiles(key project.Key, name string, labels map[string]s
 // list adds a file to the set's entries.
 func (set *fileSet) list(f file) {
 	if top, _, isNested := strings.Cut(f.path, "/"); isNested || !f.isLink {
-		set.entries = appendNew(set.entries, top)
+		set.entries = lists.AppendNew(set.entries, top)
 	}
 	if f.isDecrypted {
 		set.decrypted = append(set.decrypted, f.path)

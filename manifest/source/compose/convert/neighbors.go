@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 )
 
 // Exports is what a project offers the other projects of a tree, and what it asks of them. Under Compose, one Traefik
@@ -107,7 +108,8 @@ func (n neighbors) connectAuthServers(e Exports, into *Imports) {
 		}
 		if len(peers) == 1 {
 			other, service := n.imports[peers[0].Namespace], peers[0].Service
-			other.AuthPorts = withEntry(other.AuthPorts, service, appendNew(other.AuthPorts[service], server.port))
+			ports := lists.AppendNew(other.AuthPorts[service], server.port)
+			other.AuthPorts = withEntry(other.AuthPorts, service, ports)
 		}
 	}
 }
@@ -127,14 +129,7 @@ func (n neighbors) connectMiddlewares(e Exports, into *Imports) {
 		if len(providers) == 1 {
 			into.FileMiddlewares = withEntry(into.FileMiddlewares, name, providers[0])
 			other := n.imports[providers[0]]
-			other.Provided = appendNew(other.Provided, name)
+			other.Provided = lists.AppendNew(other.Provided, name)
 		}
 	}
-}
-
-func appendNew[T comparable](list []T, item T) []T {
-	if slices.Contains(list, item) {
-		return list
-	}
-	return append(list, item)
 }

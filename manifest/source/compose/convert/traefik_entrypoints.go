@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
@@ -129,7 +130,7 @@ func (r *routeBuilder) setEntryPoints(site *site, router *traefikSection) bool {
 // entryPointMiddlewares returns the middlewares that come before a router's own.
 func (r *routeBuilder) entryPointMiddlewares(site *site) (refs []config.Ref) {
 	for _, name := range site.inherited {
-		refs = appendNew(refs, r.middlewareRef(name))
+		refs = lists.AppendNew(refs, r.middlewareRef(name))
 	}
 	return refs
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -138,7 +139,7 @@ func (r *routeBuilder) firstUnsupported(refs []config.Ref) (name string) {
 		if ref.Namespace != "" {
 			continue // it is not from labels
 		}
-		r.exports.labelMiddlewares = appendNew(r.exports.labelMiddlewares, ref.Name)
+		r.exports.labelMiddlewares = lists.AppendNew(r.exports.labelMiddlewares, ref.Name)
 		_, isSkipped := r.imports.Unsupported[ref.Name]
 		if isSkipped && name == "" {
 			name = ref.Name

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -68,9 +69,7 @@ func (r *reader) replaceIgnored(ctx context.Context, name string, at *node) stri
 		return name
 	}
 	r.draft.addDotEnv(name)
-	if !slices.Contains(r.IgnoredEnvFiles, name) {
-		r.IgnoredEnvFiles = append(r.IgnoredEnvFiles, name)
-	}
+	r.IgnoredEnvFiles = lists.AppendNew(r.IgnoredEnvFiles, name)
 	if r.choice.EnvFile == "" {
 		return name
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/override"
 
+	"github.com/mainstay-cluster/mainstay/internal/lists"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -28,9 +29,7 @@ func (r *reader) readFiles(ctx context.Context, files []reference, s scope) *nod
 	for i, file := range files {
 		documents := r.parse(ctx, file)
 		for _, name := range []string{file.name, r.RealPath(file.name)} {
-			if !slices.Contains(r.Included, name) {
-				r.Included = append(r.Included, name)
-			}
+			r.Included = lists.AppendNew(r.Included, name)
 		}
 		if slices.Contains(s.stack, file.name) {
 			r.refuse(object.CodeInvalidReference, file.key, file.at, "the files include each other: remove one include")

@@ -1,4 +1,4 @@
-// Package wakeup wakes the goroutines that do the node's background work.
+// Package wakeup wakes the goroutines that do background work.
 package wakeup
 
 import (
@@ -17,9 +17,12 @@ type Signal chan struct{}
 func New() Signal { return make(Signal, 1) }
 
 // Send wakes the goroutine that waits now, or else the next one. It never blocks.
-func (s Signal) Send() {
+func (s Signal) Send() { Send(s) }
+
+// Send is like Signal.Send for any channel with a capacity of 1.
+func Send(c chan<- struct{}) {
 	select {
-	case s <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

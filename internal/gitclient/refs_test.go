@@ -1,6 +1,7 @@
-package gitsync
+package gitclient
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -13,8 +14,9 @@ import (
 const (
 	hashA = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	hashB = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
-	flush = "0000"
 )
+
+func pktLine(line string) string { return pktLines(strings.TrimSuffix(line, "\n")) }
 
 // unreadableTail stands for the part of a response that must not be read.
 type unreadableTail struct{ t *testing.T }
@@ -26,9 +28,13 @@ func (e unreadableTail) Read([]byte) (int, error) {
 
 // fakeUploadPack returns a connection to a fake host. The host responds to each ref prefix with a fixed text, and
 // records the requested prefixes.
-func fakeUploadPack(greeting io.Reader, answers map[string]string) (u uploadPackConn, asked *[]string) {
+func fakeUploadPack(greeting io.Reader, answers map[string]string) (u *Conn, asked *[]string) {
 	asked = new([]string)
-	return uploadPackConn{advertisement: greeting, send: func(command []byte) (io.Reader, error) {
+	refs := newRefs()
+	if greeting == nil {
+		refs.Version = Version2
+	}
+	return &Conn{advertisement: greeting, refs: refs, send: func(command []byte) (io.Reader, error) {
 		_, prefix, _ := bytes.Cut(command, []byte("ref-prefix "))
 		name, _, _ := strings.Cut(string(prefix), "\n")
 		*asked = append(*asked, name)
@@ -67,12 +73,13 @@ func TestProtocolV2RequestsOneRef(t *testing.T) {
 		},
 	} {
 		u, asked := fakeUploadPack(tc.greeting, tc.answers)
-		refs, err := u.findRef(tc.wanted)
+		refs, err := u.FindRef(tc.wanted)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got := strings.Join(*asked, " "); got != tc.asked || refs.has(tc.wanted) != tc.has || !refs.v2 {
+		got := strings.Join(*asked, " ")
+		if got != tc.asked || refs.has(tc.wanted) != tc.has || refs.Version != Version2 {
 			t.Errorf("%s: asked for %s, found %+v", name, got, refs)
 		}
 	}
@@ -81,9 +88,9 @@ func TestProtocolV2RequestsOneRef(t *testing.T) {
 // The refs of an older host are only read until the wanted one.
 func TestRefAdvertisementIsReadUpToBranch(t *testing.T) {
 	list := pktLine(hashA+" HEAD\x00multi_ack symref=HEAD:refs/heads/main\n") + pktLine(hashA+" refs/heads/main\n")
-	conn := uploadPackConn{advertisement: io.MultiReader(strings.NewReader(list), unreadableTail{t})}
-	refs, err := conn.findRef("refs/heads/main")
-	if err != nil || refs.v2 || refs.target != "refs/heads/main" || refs.hashes["refs/heads/main"].String() != hashA {
+	conn, _ := fakeUploadPack(io.MultiReader(strings.NewReader(list), unreadableTail{t}), nil)
+	refs, err := conn.FindRef("refs/heads/main")
+	if err != nil || refs.Target != "refs/heads/main" || refs.Hashes["refs/heads/main"].String() != hashA {
 		t.Errorf("found %+v, %v", refs, err)
 	}
 }
@@ -93,13 +100,13 @@ func TestMalformedRefListsAreErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ greeting, answer, want string }{
 		"no greeting":        {greeting: "", want: "closed before"},
 		"greeting cut off":   {greeting: pktLine("version 2\n"), want: "closed before"},
-		"a web page":         {greeting: "<html>", want: "pkt-len"},
+		"a web page":         {greeting: "<html>", want: "not Git's protocol"},
 		"older, no name":     {greeting: pktLine("hello\n") + flush, want: `"hello" is not a ref`},
 		"list cut off":       {greeting: version2, answer: pktLine(hashA + " a\n"), want: "is truncated"},
 		"list without names": {greeting: version2, answer: pktLine("x\n") + flush, want: "is not a ref"},
 	} {
 		u, _ := fakeUploadPack(strings.NewReader(tc.greeting), map[string]string{"HEAD": tc.answer})
-		if refs, err := u.findRef(plumbing.HEAD); err == nil || !strings.Contains(err.Error(), tc.want) {
+		if refs, err := u.FindRef(plumbing.HEAD); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %+v, %v", name, refs, err)
 		}
 	}
@@ -107,9 +114,9 @@ func TestMalformedRefListsAreErrors(t *testing.T) {
 		pktLine("version 2\n") + pktLine("object-format=sha256\n") + flush,
 		pktLine(hashA+" HEAD\x00object-format=sha256\n") + flush,
 	} {
-		var format *objectFormatError
-		conn := uploadPackConn{advertisement: strings.NewReader(greeting)}
-		if _, err := conn.findRef(plumbing.HEAD); !errors.As(err, &format) {
+		var format *ObjectFormatError
+		conn, _ := fakeUploadPack(strings.NewReader(greeting), nil)
+		if _, err := conn.FindRef(plumbing.HEAD); !errors.As(err, &format) {
 			t.Errorf("%q: %v", greeting, err)
 		}
 	}
@@ -125,47 +132,39 @@ func TestHeadBranchIsGuessed(t *testing.T) {
 		"master elsewhere":   {"beta=a alpha=a master=b", "refs/heads/alpha"},
 		"none at the commit": {"alpha=b", ""},
 	} {
-		refs := refList{head: plumbing.NewHash(hashA), hashes: map[plumbing.ReferenceName]plumbing.Hash{
+		refs := Refs{Head: plumbing.NewHash(hashA), Hashes: map[plumbing.ReferenceName]plumbing.Hash{
 			"refs/aaa": plumbing.NewHash(hashA), // no branch
 		}}
 		for _, branch := range strings.Fields(tc.branches) {
 			short, hash, _ := strings.Cut(branch, "=")
-			refs.hashes[branchRef(short)] = plumbing.NewHash(strings.Repeat(hash, 40))
+			refs.Hashes[plumbing.NewBranchReferenceName(short)] = plumbing.NewHash(strings.Repeat(hash, 40))
 		}
-		if got := refs.guessHeadBranch(); got != tc.want {
+		if got := refs.HeadBranch(); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
 }
 
-func TestResolveBranch(t *testing.T) {
-	refs := map[plumbing.ReferenceName]plumbing.Hash{"refs/tags/v1": plumbing.NewHash(hashB)}
-	for _, name := range []string{"main", "f", "e", "d", "c", "b"} {
-		refs[branchRef(name)] = plumbing.NewHash(hashA)
-	}
-	for name, tc := range map[string]struct {
-		branch string
-		target plumbing.ReferenceName
-		want   string // the branch, or the error
-	}{
-		"HEAD":                  {"", "refs/heads/main", "main"},
-		"configured":            {"b", "refs/heads/main", "b"},
-		"by its full name":      {"refs/heads/b", "refs/heads/main", "b"},
-		"missing":               {"x", "refs/heads/main", "has no branch x; it has b, c, d, e, f and 1 more"},
-		"detached":              {"", "", "HEAD names no branch: choose one with --branch; it has b, c"},
-		"HEAD without a commit": {"", "refs/heads/x", "points to branch x, which has no commits: choose another"},
-	} {
-		at, err := resolveBranch(tc.branch, tc.target, refs)
-		got := at.branch
-		if err != nil {
-			got = err.Error()
+// FuzzRefs reads any bytes as the refs of a Git host. A list must be refused if it has lost its end.
+func FuzzRefs(f *testing.F) {
+	hash := strings.Repeat("a", 40)
+	service := pktLine("# service=git-upload-pack\n") + "0000"
+	f.Add(service + pktLine(hash+" HEAD\x00symref=HEAD:refs/heads/main\n") + "0000")
+	f.Add(pktLine("version 2\n") + pktLine("fetch=shallow filter\n") + pktLine("object-format=sha1\n") + "0000")
+	f.Add(pktLine(hash+" HEAD symref-target:refs/heads/main\n") + pktLine(hash+" refs/heads/main\n") + "0000")
+	f.Fuzz(func(t *testing.T, response string) {
+		_, _ = skipToPack(bufio.NewReader(strings.NewReader(response)))
+		conn, _ := fakeUploadPack(strings.NewReader(response), nil)
+		_ = conn.readAdvertisement(plumbing.HEAD)
+		refs := conn.refs
+		r := strings.NewReader(response)
+		if refs.readLsRefs(r) == nil && refs.readLsRefs(strings.NewReader(response[:len(response)-r.Len()-1])) == nil {
+			t.Error("a truncated list is accepted")
 		}
-		if !strings.Contains(got, tc.want) || err == nil && at.hash.String() != hashA {
-			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		for name := range refs.Hashes {
+			if !strings.Contains(response, name.String()) {
+				t.Errorf("the host has not listed %q", name)
+			}
 		}
-	}
-	_, err := resolveBranch("", "refs/heads/main", nil)
-	if err == nil || !strings.Contains(err.Error(), "has no commits yet") {
-		t.Errorf("an empty repository: %v", err)
-	}
+	})
 }
