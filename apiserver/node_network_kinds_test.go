@@ -22,7 +22,8 @@ func listLengths(resp nodeproto.NetworkResponse) map[string]int {
 	lengths := map[string]int{}
 	v := reflect.ValueOf(resp)
 	for i := range v.NumField() {
-		if name := v.Type().Field(i).Name; v.Field(i).Kind() == reflect.Slice && name != "Gone" {
+		name := v.Type().Field(i).Name
+		if v.Field(i).Kind() == reflect.Slice && name != "Gone" && name != "Missing" {
 			lengths[name] = v.Field(i).Len()
 		}
 	}

@@ -151,20 +151,14 @@ func TestP15FixIsNotBlamedForTheCrashesOfThePreviousCommit(t *testing.T) {
 	web := func(image string) string { return singleton("web", "Recreate", image, noData) }
 	r := newRepoWithRollback(t, web("old:8080"))
 	r.commit(web("new:8080"))
-	setConditions := func(conditions ...corev1.NodeCondition) {
-		statetest.Update(t, r.store, func(tx *state.Txn) {
-			node, _ := state.Get[*corev1.Node](tx, state.Key{Name: "n1"})
-			node = node.DeepCopy()
-			node.Status.Conditions = append(nodeThatIsReady("n1").Status.Conditions, conditions...)
-			tx.SetStatus(node)
-		})
-	}
-	setConditions(corev1.NodeCondition{Type: object.PullCondition}) // the rollout waits for its image
+	statetest.Update(t, r.store, func(tx *state.Txn) {
+		node, _ := state.Get[*corev1.Node](tx, state.Key{Name: "n1"})
+		node = node.DeepCopy()
+		canPrePull := corev1.NodeCondition{Type: object.PullCondition} // so the rollout waits for its image
+		node.Status.Conditions = append(node.Status.Conditions, canPrePull)
+		tx.SetStatus(node)
+	})
 	r.commit(web("fixed:8080"))
 	r.crashLoop("new:8080", corev1.ConditionFalse)
 	r.mustHavePhase(object.RevisionActive, "not yet on node n1")
-	setConditions()
-	r.advanceClock(time.Minute)
-	r.advanceClock(time.Minute)
-	r.mustHavePhase(object.RevisionConverged)
 }

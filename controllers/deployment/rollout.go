@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -84,7 +85,7 @@ func (r *deploymentSync) rolloutRecreate() {
 		r.stopReplicaSet(rs)
 	}
 	switch {
-	case running:
+	case running, r.awaitsOwnPod():
 		return
 	case r.newRS == nil:
 		r.createNewReplicaSet()
@@ -94,6 +95,15 @@ func (r *deploymentSync) rolloutRecreate() {
 	if r.isComplete() {
 		r.cleanUpHistory()
 	}
+}
+
+// awaitsOwnPod reports whether a revert has returned to a ReplicaSet whose last Pod is still stopping, and must not run
+// twice. That lasts for as long as the Pod's node is unreachable.
+func (r *deploymentSync) awaitsOwnPod() bool {
+	mayStillRun := func(pod *corev1.Pod) bool {
+		return !podstatus.PodFinished(pod) && podcontrol.MustNotRunTwice(r.tx, pod)
+	}
+	return r.newRS != nil && replicas(r.newRS) == 0 && r.pods.count(r.newRS, mayStillRun) > 0
 }
 
 // awaitNode makes the rollout wait if old Pods may work, and no node could run a new one in their place yet. All new

@@ -74,7 +74,7 @@ func unreadyPods(r state.Reader, failed object.Object) (pods []*corev1.Pod) {
 		return []*corev1.Pod{pod}
 	}
 	for pod, owner := range tables.PodsOf(r, failed) {
-		if blocksRollout(pod) && isUpToDate(failed, owner, pod) {
+		if blocksRollout(pod) && object.IsUpToDate(failed, owner, pod) {
 			pods = append(pods, pod)
 		}
 	}

@@ -133,7 +133,7 @@ func (c *collector) stillFailing(reports nodeReports, known []verdict.Fact) (fac
 		}
 		creator, workload := tables.Owners(c, pod)
 		isKnown := slices.ContainsFunc(known, func(f verdict.Fact) bool { return f.Pod.UID == pod.UID })
-		if c.rev.IsObserved() || isKnown || workload == nil || !isUpToDate(workload, creator, pod) {
+		if c.rev.IsObserved() || isKnown || workload == nil || !object.IsUpToDate(workload, creator, pod) {
 			continue
 		}
 		failure, isReported := reports.of(pod.Status.PodIP)

@@ -60,8 +60,14 @@ func (l *teamLife) pushSeveral() {
 	l.mayChangeLeader()
 }
 
-// deployLimit is how long a good commit may take, whatever other repositories do. Its build may wait for theirs.
-const deployLimit = 100 * time.Second
+// deployLimit returns how long a good commit may take, whatever other repositories do. Its build may wait for theirs.
+func (l *teamLife) deployLimit(r *teamRepo) time.Duration {
+	limit := 100 * time.Second
+	if r == l.shop && tables.BackupTask(l.view(), state.Key{Namespace: "shop", Name: "data"}) != nil {
+		limit += object.UpdateBackupTimeout // that backup may still hang, and the migration waits for it
+	}
+	return limit
+}
 
 // keepPushing pushes to one repository faster than it can be deployed. Another one must still get its commit.
 func (l *teamLife) keepPushing() {
@@ -74,10 +80,7 @@ func (l *teamLife) keepPushing() {
 	}
 	pushBusy()
 	l.pushGood(other, "fix")
-	limit := deployLimit
-	if other == l.shop && tables.BackupTask(l.view(), state.Key{Namespace: "shop", Name: "data"}) != nil {
-		limit += object.UpdateBackupTimeout // that backup may still hang, and the migration waits for it
-	}
+	limit := l.deployLimit(other)
 	for start := time.Now(); l.whyNotLive(other) != ""; pushBusy() {
 		if time.Since(start) > limit {
 			l.t.Fatalf("after %s of pushes to %s, %s", limit, busy.projects[0], l.whyNotLive(other))
@@ -364,7 +367,7 @@ func (l *teamLife) hangRegistry() {
 	time.Sleep(l.upTo(time.Minute))
 	other := oneOf(l, slices.DeleteFunc(l.repos(), func(other *teamRepo) bool { return other == r })...)
 	l.pushGood(other, "release")
-	l.awaitWithin(deployLimit, func() string { return l.whyNotLive(other) })
+	l.awaitWithin(l.deployLimit(other), func() string { return l.whyNotLive(other) })
 	l.note("the registry works")
 	l.outside.registry.set(0)
 	l.pushGood(r, "try again")

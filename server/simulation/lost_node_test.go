@@ -49,6 +49,12 @@ func TestP18ServiceThatMayNotOverlapWaitsForItsNode(t *testing.T) {
 		if !strings.Contains(cause, "mainstay node abandon n1") {
 			t.Errorf("health shows no way forward: %s", cause)
 		}
+		c.edit("shop/compose.yaml", "command: send, ", "")
+		c.commit("revert")
+		time.Sleep(time.Minute)
+		if got := c.nodesOf("mailer"); got != "n1" {
+			t.Errorf("after a revert, the mailer is on %q", got)
+		}
 		c.taint("n1", corev1.TaintNodeOutOfService)
 		c.commit("abandon n1")
 		c.await("the mailer still waits", func() bool { return c.nodesOf("mailer") == "n2" })
