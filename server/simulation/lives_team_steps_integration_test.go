@@ -194,7 +194,11 @@ func (l *teamLife) restore() {
 	isNearRebuild := func(rebuild time.Time) bool { return rebuild.Sub(at).Abs() < object.MaxWALAge }
 	isMissed := done[0].MissedTime != nil
 	if isMissed && slices.ContainsFunc(l.rebuilds, isNearRebuild) { // a new store begins a new chain of copies
-		isMissed, at = false, done[0].WALUntil.Time
+		isMissed = false
+		at, _ = time.Parse(time.RFC3339, done[0].BackupTime)
+		if until := done[0].WALUntil; until != nil {
+			at = until.Time
+		}
 	}
 	if isMissed || got.rows != l.db.at(at).rows {
 		l.t.Fatalf("the restores %+v have given the rows %q, want %q (P13)", done, got.rows, l.db.at(at).rows)
@@ -203,7 +207,8 @@ func (l *teamLife) restore() {
 	l.delayUploads(0)
 	l.await("the restored data is not protected", func() bool { // a slow upload may have begun
 		backups := l.backups("data")
-		return backups.Snapshots[0].History == backups.History && !l.warnsOfBackups()
+		isBackedUp := len(backups.Snapshots) > 0 && backups.Snapshots[0].History == backups.History
+		return isBackedUp && !l.warnsOfBackups()
 	})
 }
 

@@ -115,5 +115,5 @@ func whyOmitted(scope *source.Scope, app *source.Application) *object.Problem {
 	default:
 		return nil
 	}
-	return new(app.Object.Problem(object.CodeSkipped, "", "stays as it runs, because "+why))
+	return new(app.Object.Problem(object.CodeSkipped, "", "stays as it runs, because %s", why))
 }
