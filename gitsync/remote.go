@@ -147,6 +147,6 @@ func isUnreachable(err error) bool {
 	if status, ok := errors.AsType[*gitclient.StatusError](err); ok {
 		return status.Code == http.StatusTooManyRequests || status.Code >= http.StatusInternalServerError
 	}
-	isCutOff := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
-	return isCutOff || errors.As(err, new(net.Error)) || errors.As(err, new(*unreachableError))
+	isGarbled := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || errors.Is(err, gitclient.ErrProtocol)
+	return isGarbled || errors.As(err, new(net.Error)) || errors.As(err, new(*unreachableError))
 }

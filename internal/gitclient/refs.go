@@ -1,6 +1,7 @@
 package gitclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -159,7 +160,7 @@ func scanError(lines *pktline.Scanner, text string) error {
 	if errors.Is(lines.Err(), pktline.ErrInvalidPktLen) {
 		return ErrProtocol
 	}
-	return errors.Join(lines.Err(), errors.New(text))
+	return fmt.Errorf("%s: %w", text, cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
 }
 
 // parseAdvertisedRef parses a line of the ref list in version 0. The first line also has the host's capabilities, after
