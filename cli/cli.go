@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/lint"
+	"github.com/mainstay-cluster/mainstay/cli/lock"
 	"github.com/mainstay-cluster/mainstay/cli/logs"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/cli/ps"
@@ -37,7 +38,7 @@ func Commands() []*cobra.Command {
 		preview.Command(),
 		wait.Command(),
 		revert.Command(),
-		lint.Command(), lint.RenderCommand(), lint.LockCommand(),
+		lint.Command(), lint.RenderCommand(), lock.Command(),
 		setup.Command(), setup.FollowCommand(),
 		edit.RestartCommand(), edit.RunCommand(), edit.SetCommand(), edit.UpdateCommand(),
 		secrets.KeyCommand(), secrets.SecretCommand(),

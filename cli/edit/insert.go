@@ -40,7 +40,7 @@ func (f file) fill(object *yamltree.Value, key yamltree.Key, added field) file {
 }
 
 // appendTo adds an item at the end of the list under a key of an object. It creates the list if necessary.
-func (f file) appendTo(object *yamltree.Value, key string, item fields) (file, bool) {
+func (f file) appendTo(object *yamltree.Value, key string, item any) (file, bool) {
 	items := object.Get(key)
 	switch {
 	case items == nil || items.Type == yamltree.Null:
@@ -48,7 +48,10 @@ func (f file) appendTo(object *yamltree.Value, key string, item fields) (file, b
 	case f.isFlow(items):
 		return f.appendToFlow(items, item)
 	}
-	return f.appendToBlock(items, list{item}.blockLines(defaultIndent)), true
+	dash := f.start(items)
+	indent := dash - f.lineStart(dash)
+	at := yamltree.Position{Line: bytes.Count(f.text[:dash], []byte("\n")) + 1, Column: indent + 1}
+	return f.insertLines(f.blockEnd(at, isListItem), indent, list{item}.blockLines(defaultIndent)), true
 }
 
 // appendBelow is like appendTo for the list at the end of a path. It adds the keys that are missing.
@@ -66,24 +69,12 @@ func (f file) appendBelow(object *yamltree.Value, path fieldPath, item fields) (
 	return f.appendBelow(inner, path[1:], item)
 }
 
-// appendText is like appendTo for a string.
+// appendText is like appendTo for a string, but writes a new list in flow style.
 func (f file) appendText(object *yamltree.Value, key, text string) (file, bool) {
-	items := object.Get(key)
-	switch {
-	case items == nil || items.Type == yamltree.Null:
-		return f.add(object, field{key, literal("[" + scalar(text) + "]")})
-	case f.isFlow(items):
-		return f.appendToFlow(items, text)
+	if items := object.Get(key); items == nil || items.Type == yamltree.Null {
+		return f.add(object, field{key, literal(flow(list{text}, Scalar))})
 	}
-	return f.appendToBlock(items, []string{"- " + scalar(text)}), true
-}
-
-// appendToBlock adds the lines of an item to a list in block style.
-func (f file) appendToBlock(items *yamltree.Value, lines []string) file {
-	dash := f.start(items)
-	indent := dash - f.lineStart(dash)
-	at := yamltree.Position{Line: bytes.Count(f.text[:dash], []byte("\n")) + 1, Column: indent + 1}
-	return f.insertLines(f.blockEnd(at, isListItem), indent, lines)
+	return f.appendTo(object, key, text)
 }
 
 func isListItem(line []byte) bool { return bytes.HasPrefix(line, []byte("-")) }
@@ -211,5 +202,5 @@ func (f file) quoteStyle() func(string) string {
 	if jsonStart.Match(f.text) {
 		return strconv.Quote
 	}
-	return scalar
+	return Scalar
 }

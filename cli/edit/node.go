@@ -149,7 +149,7 @@ func (e *Editor) changeNode(ctx context.Context, edited map[string][]byte, o *lo
 	at := yamltree.Position{Line: line, Column: column}
 	before, after := nodeFields(o.Object.(*corev1.Node).Spec), nodeFields(spec)
 	for _, key := range []string{"unschedulable", "taints"} {
-		if old, wanted := before.find(key), after.find(key); flow(old, scalar) != flow(wanted, scalar) {
+		if old, wanted := before.find(key), after.find(key); flow(old, Scalar) != flow(wanted, Scalar) {
 			f = f.replaceSpecField(at, key, wanted, after)
 		}
 	}

@@ -153,8 +153,8 @@ func mergePatch(o *load.Object, change fields, name string) string {
 func jsonPatch(a assignment) string {
 	container := "/" + strings.Join(a.field[:len(a.field)-1], "/")
 	operations := list{
-		{{"op", "test"}, {"path", container + "/name"}, {"value", a.container}},
-		{{"op", "replace"}, {"path", container + "/image"}, {"value", a.value}},
+		fields{{"op", "test"}, {"path", container + "/name"}, {"value", a.container}},
+		fields{{"op", "replace"}, {"path", container + "/image"}, {"value", a.value}},
 	}
 	return strings.Join(operations.blockLines(defaultIndent), "\n")
 }

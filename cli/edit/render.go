@@ -11,7 +11,7 @@ import (
 
 const defaultIndent = "  "
 
-// field is a key with a value to add to a file. The value is a string, a literal, fields or a list.
+// field is a key with a value to add to a file. The value is a string, or has one of the types below.
 type field struct {
 	key   string
 	value any
@@ -19,9 +19,14 @@ type field struct {
 
 type (
 	fields []field
-	list   []fields
+	list   []any // without lists, and without strings of several lines
 	// literal is a value that is written as it is, such as true.
 	literal string
+	// explained is a value with a comment of one line.
+	explained struct {
+		value   any
+		comment string
+	}
 )
 
 // find returns the field with a key, or none.
@@ -32,6 +37,9 @@ func (all fields) find(key string) fields {
 // blockLines returns the fields as YAML in block style. indent is the indentation of one level.
 func (all fields) blockLines(indent string) (lines []string) {
 	for _, f := range all {
+		if v, ok := f.value.(explained); ok {
+			lines, f.value = append(lines, "# "+v.comment), v.value
+		}
 		var inner []string
 		head := f.key + ":"
 		switch v := f.value.(type) {
@@ -45,7 +53,7 @@ func (all fields) blockLines(indent string) (lines []string) {
 			if strings.Contains(v, "\n") {
 				head, inner = head+" |-", strings.Split(v, "\n")
 			} else {
-				head += " " + scalar(v)
+				head += " " + Scalar(v)
 			}
 		}
 		lines = append(append(lines, head), prefixed(indent, inner)...)
@@ -55,7 +63,13 @@ func (all fields) blockLines(indent string) (lines []string) {
 
 func (all list) blockLines(indent string) (lines []string) {
 	for _, item := range all {
-		inner := item.blockLines(indent)
+		inner := []string{flow(item, Scalar)}
+		switch v := item.(type) {
+		case fields:
+			inner = v.blockLines(indent)
+		case explained:
+			inner = []string{flow(v.value, Scalar) + " # " + v.comment}
+		}
 		lines = append(append(lines, "- "+inner[0]), prefixed("  ", inner[1:])...)
 	}
 	return lines
@@ -69,13 +83,16 @@ func prefixed(prefix string, lines []string) []string {
 	return out
 }
 
-// flow returns a string, a field, fields or a list on one line. The result is JSON if quote is strconv.Quote, because
-// all values are ASCII.
+// flow returns a field or a value in flow style. Without comments, the result is JSON if quote is strconv.Quote,
+// because all values are ASCII.
 func flow(value any, quote func(string) string) string {
 	var parts []string
 	switch v := value.(type) {
 	case literal:
 		return string(v)
+	case explained:
+		const newline = "\n" + defaultIndent + defaultIndent
+		return newline + "# " + v.comment + newline + flow(v.value, quote)
 	case field:
 		return quote(v.key) + ": " + flow(v.value, quote)
 	case fields:
@@ -92,11 +109,12 @@ func flow(value any, quote func(string) string) string {
 	return quote(value.(string))
 }
 
-// plainText matches text without YAML syntax. A leading digit could make it a number or a timestamp.
-var plainText = regexp.MustCompile(`^[A-Za-z/][\w./:@-]*\w$`)
+// plainText matches text without YAML syntax. A leading digit could make it a number or a timestamp, except in IPv4
+// addresses.
+var plainText = regexp.MustCompile(`^([A-Za-z/]([\w./:@-]*\w)?|(\d+\.){3}[\d./-]+)$`)
 
-// scalar returns text as a YAML string, without quotes if every parser reads it as text.
-func scalar(text string) string {
+// Scalar returns text as a YAML string, without quotes if every parser reads it as text.
+func Scalar(text string) string {
 	if plainText.MatchString(text) && isString(text) {
 		return text
 	}

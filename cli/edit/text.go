@@ -109,11 +109,11 @@ func (f file) replace(at yamltree.Position, old, value string) (file, bool) {
 	case f.has(i, "'"):
 		return f.splice(i, i+f.match(quoted, i), "'"+value+"'"), true
 	case f.has(i, "*"):
-		return f.splice(i, i+f.match(aliasToken, i), scalar(value)), true
+		return f.splice(i, i+f.match(aliasToken, i), Scalar(value)), true
 	case f.has(i, "|"), f.has(i, ">"):
 		i += f.match(blockHeader, i)
 	default:
-		value = scalar(value)
+		value = Scalar(value)
 	}
 	if old == "" || !f.has(i, old) {
 		return f, false

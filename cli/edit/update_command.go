@@ -11,7 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
-	"github.com/mainstay-cluster/mainstay/cli/lint"
+	"github.com/mainstay-cluster/mainstay/cli/lock"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -22,7 +22,7 @@ import (
 // updateSession is one run of `update`.
 type updateSession struct {
 	editSession
-	locker       lint.Locker
+	locker       lock.Locker
 	patch, minor bool
 }
 

@@ -1,4 +1,4 @@
-// Package lint implements `lint`, `render` and `lock`, which load a directory without a cluster.
+// Package lint implements `lint` and `render`, which load a directory without a cluster.
 package lint
 
 import (
@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
+	"github.com/mainstay-cluster/mainstay/cli/lock"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
@@ -119,7 +120,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	notes = append(worktree.ExposedKeys(cmd.Context(), tree, path), notes...)
-	notes = append(notes, unlockedNotes(cmd.Context(), tree, set.Inputs)...)
+	notes = append(notes, lock.UnlockedNotes(cmd.Context(), tree, set.Inputs)...)
 	problems = remote.OnePerHost(problems)
 	report := Report{Problems: append([]object.Problem{}, problems...), Notes: append(notes, set.Notes...)}
 	if len(problems) == 0 {

@@ -1,4 +1,5 @@
-package lint
+// Package lock implements `lock`, which pins remote inputs and copies them into the repository. Start at Locker.
+package lock
 
 import (
 	"bytes"
@@ -47,7 +48,8 @@ func (l *Locker) AddFlags(cmd *cobra.Command) {
 	secrets.AddKeyFileFlag(cmd)
 }
 
-func LockCommand() *cobra.Command {
+// Command returns `lock`.
+func Command() *cobra.Command {
 	l := &Locker{}
 	update := &positionedFlag{}
 	cmd := &cobra.Command{
@@ -255,8 +257,8 @@ func hasFiles(dir string, files map[string][]byte) bool {
 	return true
 }
 
-// unlockedNotes returns a note for each input that an existing lock lacks, as after a bot has raised a version.
-func unlockedNotes(ctx context.Context, tree load.Tree, inputs []remote.Input) (notes []object.Problem) {
+// UnlockedNotes returns a note for each input that an existing lock lacks, as after a bot has raised a version.
+func UnlockedNotes(ctx context.Context, tree load.Tree, inputs []remote.Input) (notes []object.Problem) {
 	lock, err := remote.ReadLock(ctx, tree)
 	if err != nil || len(lock.Inputs) == 0 { // the load has reported the error
 		return nil
