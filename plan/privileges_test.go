@@ -239,7 +239,7 @@ func TestPrivilegesHaveLocationsAndLimit(t *testing.T) {
 	got := report.Privileges()
 	const first = "spec.template.spec.containers[0].securityContext.capabilities.add[0]:7: " +
 		"Deployment shop/web: container web adds the capability A"
-	if len(got) != 11 || got[0].String() != first || got[10].Message != "gains 2 more" {
+	if len(got) != 11 || report.Topics()[0].Items[0].String() != first || got[10].Message != "gains 2 more" {
 		t.Errorf("privileges = %v", got)
 	}
 }

@@ -141,10 +141,10 @@ func TestRecordEffectGroupsByScope(t *testing.T) {
 	}
 	want := []string{
 		"{apps daemonsets a} 3 ",
-		"{ pods b} 0 Pod b/p is preempted on node n",
 		"{ services c} 0 Service c/web loses its last Pod",
-		"{ persistentvolumeclaims d} 0 The volume of claim d/db (1Gi) is released; its data is retained",
+		"{ pods b} 0 Pod b/p is preempted on node n",
 		"{* * } 0 Job e/migrate has failed",
+		"{ persistentvolumeclaims d} 0 The volume of claim d/db (1Gi) is released; its data is retained",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

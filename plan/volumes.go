@@ -67,10 +67,6 @@ type PendingDeletion struct {
 	Cancel string `json:"cancel"` // the trailer that keeps the data
 }
 
-func (d PendingDeletion) String() string {
-	return fmt.Sprintf("%s is deleted once nothing uses it; to keep it, commit the line %q", d.Claim, d.Cancel)
-}
-
 // OversizedClaim is a claim whose volume is larger than the disk that holds it.
 type OversizedClaim struct {
 	Claim string `json:"claim"` // namespace/name

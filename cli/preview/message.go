@@ -157,6 +157,14 @@ func (in planInput) applyTrailers(
 	}
 }
 
+// markDeleted marks the volumes whose data is deleted immediately, because the commit message names their claims.
+func markDeleted(volumes []plan.VolumeChange, claims []string) {
+	for i := range volumes {
+		v := &volumes[i]
+		v.Deleted = v.Deleted || v.Provisioned && slices.Contains(claims, v.Namespace+"/"+v.Claim)
+	}
+}
+
 // isCommitted reports whether in.head declares exactly these objects. Uncommitted changes will go into a new commit
 // with its own message, so the message of in.head does not apply to them.
 func (in planInput) isCommitted(ctx context.Context, target *planTarget, objects []load.Object) bool {

@@ -9,7 +9,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -77,15 +76,12 @@ func TestPlanShowsDeleteVolumeTrailer(t *testing.T) {
 	}
 	markDeleted(volumes, plan.DeletedVolumes("Remove the shop\n\nDelete-Volume: shop/old\nDelete-Volume: shop/files\n"))
 	var out strings.Builder
-	if err := printVolumes(&out, volumes); err != nil {
-		t.Fatal(err)
-	}
-	printDeletionLines(&out, volumes, trailer.Scope{})
+	printTopics(&out, &effect.Report{Volumes: volumes})
 	const want = `
 Volumes that lose their claim
-  shop/data    2Gi   on n1    data kept until 2030-01-02
-  shop/old     1Gi   on n1    deleted immediately
-  shop/files   5Gi   shared   data kept
+  ~ shop/data (2Gi on n1): data kept until 2030-01-02
+  ! shop/old (1Gi on n1): deleted immediately
+  ~ shop/files (5Gi): data kept
 
 Reverting the commit restores this data. To delete it immediately, add to the commit message:
 

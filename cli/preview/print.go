@@ -22,12 +22,12 @@ func Print(w io.Writer, r *effect.Report) error {
 	case r.Empty() && r.Counts.NotCompared > 0:
 		fmt.Fprintf(w, "%s unchanged%s.\n", untouchedText(r), movedText(r.Counts))
 		printUnknownSecrets(w, r.Counts.NotCompared)
-		printPendingDeletions(w, r)
+		printTopics(w, r)
 		return nil
 	case r.Empty():
 		untouched := untouchedText(r) + " unchanged" + movedText(r.Counts)
 		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", output.Green.Paint(w, "✓"), untouched)
-		printPendingDeletions(w, r)
+		printTopics(w, r)
 		return err
 	}
 	if err := printImages(w, r.Images); err != nil {
@@ -51,21 +51,13 @@ func Print(w io.Writer, r *effect.Report) error {
 	if err := printPods(w, r.Pods); err != nil {
 		return err
 	}
+	printGaps(w, r.Pods.Workloads)
 	printMachines(w, &r.Pods)
 	if r.Counts.NotCompared > 0 {
 		fmt.Fprintln(w)
 		printUnknownSecrets(w, r.Counts.NotCompared)
 	}
-	printWarnings(w, "New privileges", output.Yellow, r.Privileges())
-	printTransfers(w, r)
-	printWarnings(w, "Host paths", output.Red, r.HostPaths)
-	printWarnings(w, "Volumes larger than their disk", output.Yellow, r.Oversized)
-	if err := printVolumes(w, r.Volumes); err != nil {
-		return err
-	}
-	printRenames(w, r.Renames, r.Words().Claim)
-	printDeletionLines(w, r.Volumes, r.Scope)
-	printPendingDeletions(w, r)
+	printTopics(w, r)
 	printRequestedDeletions(w, r)
 	if r.Held == nil {
 		return nil
@@ -88,13 +80,24 @@ func printImages(w io.Writer, images []plan.ImageChange) error {
 	return output.WriteGrid(w, "", rows)
 }
 
-// printWarnings prints a section with a line for each item, or nothing if there are none.
-func printWarnings[T fmt.Stringer](w io.Writer, heading string, colour output.Colour, items []T) {
-	if len(items) > 0 {
-		fmt.Fprintf(w, "\n%s\n", output.Cyan.Paint(w, heading))
-	}
-	for _, item := range items {
-		fmt.Fprintf(w, "  %s %s\n", colour.Paint(w, "!"), output.OneLine(item.String()))
+func printTopics(w io.Writer, r *effect.Report) {
+	for _, topic := range r.Topics() {
+		if len(topic.Items) > 0 {
+			fmt.Fprintf(w, "\n%s\n", output.Cyan.Paint(w, topic.Title))
+		}
+		for _, item := range topic.Items {
+			mark := output.Yellow.Paint(w, "~")
+			if item.IsWarning {
+				mark = output.Red.Paint(w, "!")
+			}
+			fmt.Fprintf(w, "  %s %s\n", mark, item)
+		}
+		if len(topic.Lines) > 0 {
+			fmt.Fprintf(w, "\n%s:\n\n", topic.Advice)
+		}
+		for _, line := range topic.Lines {
+			fmt.Fprintln(w, output.OneLine(line))
+		}
 	}
 }
 
@@ -145,41 +148,15 @@ func podCounts(p effect.PodReport) string {
 	return text
 }
 
-// printPods prints for each workload how many Pods are new, replaced, removed and kept, where new Pods would be
-// scheduled, and why any would be unschedulable.
+// printPods prints for each workload how many Pods are new, replaced, removed and kept, and where new Pods would be
+// scheduled.
 func printPods(w io.Writer, pods effect.PodReport) error {
 	var rows [][]output.Cell
-	var warnings []string
 	for _, wl := range pods.Workloads {
-		name := wl.Title()
 		counts := output.JoinCounts(changedPods(wl.Created, wl.Replaced, wl.Deleted), output.CountText(wl.Kept, "kept"))
-		rows = append(rows, output.PlainCells(name, counts, placementText(&wl)))
-		for _, u := range wl.Unschedulable {
-			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
-				name, display.Plural(u.Pods, wl.Noun()), output.OneLine(u.Reason)))
-		}
+		rows = append(rows, output.PlainCells(wl.Title(), counts, placementText(&wl)))
 	}
-	if err := output.WriteGrid(w, "  ", rows); err != nil {
-		return err
-	}
-	for _, p := range pods.Preempted {
-		const text = "%s %s/%s would preempt Pod %s/%s on node %s"
-		warnings = append(warnings, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
-	}
-	if outage := pods.HostOutage(); outage != "" {
-		warnings = append(warnings, "This "+output.OneLine(outage))
-	}
-	for _, o := range pods.Outages() {
-		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
-	}
-	for _, text := range warnings {
-		fmt.Fprintf(w, "  %s %s\n", output.Red.Paint(w, "!"), text)
-	}
-	printGaps(w, pods.Workloads)
-	if pods.Unfinished != "" {
-		fmt.Fprintf(w, "  %s %s\n", output.Yellow.Paint(w, "!"), output.OneLine(pods.Unfinished))
-	}
-	return nil
+	return output.WriteGrid(w, "  ", rows)
 }
 
 // printGaps says what clients notice of the workloads that stop before they start again.

@@ -27,7 +27,7 @@ replicas:
   want: [deploy.replicas 1 → 2, 'ports set to ["8080:80"]', deploy.update_config.order set to "start-first"]
 no replicas:
   web: "scale: 0"
-  want: [service my_blog/web would have no replicas left]
+  want: [service my_blog/web loses its last replica]
 placement:
   web: "platform: linux/amd64; deploy: {placement: {constraints: [node.labels.a != b]}}"
   want: ['deploy.placement.constraints set to ["node.labels.a != b"]', platform set to "linux/amd64"]
@@ -98,7 +98,7 @@ adopt:
   want: [x-mainstay.adopt set to true]
 drain:
   manifest: "{apiVersion: v1, kind: Node, metadata: {name: n1}, spec: {taints: [{key: a, effect: NoExecute}]}}"
-  want: [service my_blog/web would have no replicas left]
+  want: [service my_blog/web loses its last replica]
 backup:
   edits: ["db_data: {}", "db_data: {x-mainstay: {backup: {stop: true}}}"]
   want: [x-mainstay.backup.stop set to true]
@@ -131,7 +131,7 @@ deleted volume:
 deleted directory:
   edits: ["./data/uploads:/uploads, ", ""]
   message: "Delete-Volume: my_blog/./data"
-  want: [my_blog/./data no size limit on n1 deleted immediately]
+  want: ["my_blog/./data (no size limit on n1): deleted immediately"]
 restore:
   message: "Restore-Volume: my_blog/db_data@latest"
   want: [the cluster has no backups]

@@ -207,7 +207,7 @@ func TestCommentNamesTransfers(t *testing.T) {
 	got := reviewOf(r).Comment(github)
 	for _, want := range []string{
 		"✅ 3 Pods restart, 1 volume moves, 1 claim gets other data",
-		"- `shop/a`: `moves from node n1 to node n2 (up to 2Gi)`",
+		"- `shop/a` `moves from node n1 to node n2 (up to 2Gi)`",
 		"- `Restore-Volume: shop/b@pvc-1`",
 	} {
 		if !strings.Contains(got, want) {
@@ -228,7 +228,7 @@ func TestCommentNamesPreemptedAndGatedPods(t *testing.T) {
 	got := reviewOf(r).Comment(CommentLimits{MaxBytes: 10_000})
 	for _, want := range []string{
 		"1 gets preempted",
-		"- `ci/build-1` on `n2`, for Deployment `shop/web`",
+		"- `Deployment shop/web` would preempt Pod `ci/build-1` on node `n2`",
 		"held by scheduling gates (2)",
 	} {
 		if !strings.Contains(got, want) {

@@ -65,7 +65,7 @@ func TestCommentListsNewPrivileges(t *testing.T) {
 		s.pushPull("refs/pull/2/head", "web.yaml", web("web:1")+volume)
 		s.awaitPolls()
 		const want = "**⚠️ New privileges**\n\n" +
-			"- `Deployment default/web` in `web.yaml:13`: `` can read the host path /@ada` ``\n"
+			"- `web.yaml:13`: `Deployment default/web`: `` can read the host path /@ada` ``\n"
 		if got := s.comment(2); !strings.Contains(got, want) || !strings.HasPrefix(got, "### ✅") {
 			t.Errorf("the comment:\n%s", got)
 		}

@@ -278,7 +278,7 @@ func TestCommentNamesDeletedVolumes(t *testing.T) {
 		s.forge.Open(forge.Pull{Number: 7, Target: "main"})
 		s.git("switch", "-q", "main")
 		s.awaitPolls()
-		if got := s.forge.Recorded().Comments[7]; !strings.Contains(got, "**deleted immediately**") {
+		if got := s.forge.Recorded().Comments[7]; !strings.Contains(got, "(`0`): deleted immediately") {
 			t.Errorf("the comment:\n%s", got)
 		}
 	})

@@ -1,7 +1,6 @@
 package effect
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -98,10 +97,4 @@ type LeftHostPaths struct {
 	FromNode string   `json:"fromNode"`
 	ToNode   string   `json:"toNode"`
 	Paths    []string `json:"paths"`
-}
-
-// String returns the warning.
-func (l LeftHostPaths) String() string {
-	const text = "project %s moves from node %s to node %s, but its host paths are not copied: copy %s yourself"
-	return fmt.Sprintf(text, l.Project, l.FromNode, l.ToNode, strings.Join(l.Paths, ", "))
 }

@@ -3,12 +3,10 @@ package effect
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -34,6 +32,10 @@ var wildcardScope = Scope{Group: "*", Resource: "*"}
 
 func scopeOf(kind object.Kind, namespace string) Scope {
 	return Scope{Group: kind.Group, Resource: kind.Resource, Namespace: namespace}
+}
+
+func scopeFor[T object.Object](namespace string) Scope {
+	return scopeOf(object.KindFor[T](), namespace)
 }
 
 // Section holds a record's entries for one Scope. A record is a JSON list of Sections that describes a commit's
@@ -71,44 +73,31 @@ func RecordObjects(p *plan.Plan, live state.Reader) []byte {
 // about the Pods in its namespace.
 func Record(report *Report) []byte {
 	var r recorder
-	pods, claims := object.KindFor[*corev1.Pod](), object.KindFor[*corev1.PersistentVolumeClaim]()
 	for _, c := range report.Images {
-		scope := scopeOf(object.KindFor[*object.ImageBuild](), c.Namespace)
-		r.add(scope, func() Entry { return Entry{Image: c.Text()} })
+		r.add(scopeFor[*object.ImageBuild](c.Namespace), func() Entry { return Entry{Image: c.Text()} })
 	}
 	for _, w := range report.Pods.Workloads {
 		kind, known := object.ByName(w.Kind)
 		if !known {
-			kind = pods // an unknown kind, named only in the Pods' owner references
+			kind = object.KindFor[*corev1.Pod]() // an unknown kind, named only in the Pods' owner references
 		}
 		more := max(0, len(w.Nodes)-maxNodes)
 		w.Nodes = w.Nodes[:len(w.Nodes)-more]
 		r.add(scopeOf(kind, w.Namespace), func() Entry { return Entry{Workload: &w, More: more} })
 	}
-	for _, p := range report.Pods.Preempted {
-		r.warn(scopeOf(pods, p.Namespace), "Pod %s/%s is preempted on node %s", p.Namespace, p.Pod, p.Node)
-	}
-	for _, o := range report.Pods.Outages() {
-		r.warn(scopeOf(object.KindFor[*corev1.Service](), o.Namespace), "%s loses its last %s", o.Title, o.Noun)
-	}
-	for _, left := range report.HostPaths {
-		r.warn(scopeOf(pods, composeview.ObjectName(left.Project)), "%s", left)
+	for _, topic := range report.Topics() {
+		for _, item := range topic.Items {
+			if item.scope != (Scope{}) {
+				r.warn(item.scope, cmp.Or(item.summary, item.String()))
+			}
+		}
 	}
 	for _, v := range report.Volumes {
 		entry := Entry{Warning: v.Warning(), Destructive: v.Deleted}
-		r.add(scopeOf(claims, v.Namespace), func() Entry { return entry })
-	}
-	for _, pending := range report.PendingDeletions {
-		r.warn(wildcardScope, "The data of %s", pending)
+		r.add(scopeFor[*corev1.PersistentVolumeClaim](v.Namespace), func() Entry { return entry })
 	}
 	for i := range report.Transfers {
-		r.addTransfer(&report.Transfers[i], claims)
-	}
-	for _, claim := range report.Oversized {
-		r.warn(wildcardScope, "Claim %s", claim)
-	}
-	if reason := report.Pods.Unfinished; reason != "" {
-		r.warn(wildcardScope, "%s", reason)
+		r.addTransfer(&report.Transfers[i])
 	}
 	return r.encode()
 }
@@ -129,8 +118,8 @@ func (r *recorder) add(scope Scope, entry func() Entry) {
 	r.entries[scope] = append(r.entries[scope], entry)
 }
 
-func (r *recorder) warn(scope Scope, format string, args ...any) {
-	r.add(scope, func() Entry { return Entry{Warning: fmt.Sprintf(format, args...)} })
+func (r *recorder) warn(scope Scope, text string) {
+	r.add(scope, func() Entry { return Entry{Warning: text} })
 }
 
 // encode writes the smallest Sections first, so that one huge Section does not crowd out the small Sections. The

@@ -3,8 +3,6 @@
 package effect
 
 import (
-	"fmt"
-
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
@@ -173,9 +171,4 @@ func (w *Workload) Title() string {
 		return w.Compose.String()
 	}
 	return w.Kind + " " + w.Namespace + "/" + w.Name
-}
-
-// String returns the privilege in the format of a problem.
-func (p ObjectPrivilege) String() string {
-	return fmt.Sprintf("%s:%d: %s: %s", p.Path, p.Line, p.Object, p.Message)
 }

@@ -8,6 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -134,19 +136,9 @@ func (t *Transfer) describeBackup() string {
 	return fmt.Sprintf("backup %s%s, taken at %s (%s)%s", b.ID, of, taken, details, object.WALSuffix(b.WALUntil))
 }
 
-// UndoLines returns the lines of a commit message that undo the restores of a report.
-func (r *Report) UndoLines() (lines []string) {
-	for i := range r.Transfers {
-		if line := r.Transfers[i].Undo; line != "" {
-			lines = append(lines, line)
-		}
-	}
-	return lines
-}
-
 // addTransfer records a transfer. Its details may be about nodes, volumes, Pods, backups and other namespaces, so those
 // who may read only the claim get a summary (P14).
-func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
+func (r *recorder) addTransfer(t *Transfer) {
 	summary := map[object.TaskType]string{
 		object.TaskMove:    "moves to another node",
 		object.TaskClone:   "is cloned from another claim",
@@ -161,12 +153,12 @@ func (r *recorder) addTransfer(t *Transfer, claims object.Kind) {
 	if t.ComposeName != "" {
 		noun = "Volume"
 	}
-	r.warn(scopeOf(claims, t.Namespace), "%s %s %s", noun, t.Name(), summary)
+	r.warn(scopeFor[*corev1.PersistentVolumeClaim](t.Namespace), noun+" "+t.Name()+" "+summary)
 	details := t.Describe()
 	if t.Undo != "" {
 		details += "; to undo that, commit " + t.Undo
 	}
 	if details != summary {
-		r.warn(wildcardScope, "%s %s %s", noun, t.Name(), details)
+		r.warn(wildcardScope, noun+" "+t.Name()+" "+details)
 	}
 }

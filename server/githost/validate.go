@@ -18,10 +18,9 @@ const (
 	// predictTimeout bounds how long a push waits for the simulation of its effect on Pods. On a busy server, even
 	// a small one takes seconds.
 	predictTimeout = 15 * time.Second
-	// These limit how many problems, deletions and privileges are listed to the user.
-	shownProblems   = 50
-	shownDeletions  = 10
-	shownPrivileges = 10
+	// These limit how many problems are listed to the user, and how many items of any other list.
+	shownProblems = 50
+	shownItems    = 10
 )
 
 // validateCommit rejects a commit of the followed branch if the cluster would not accept it, and says why.
@@ -81,10 +80,10 @@ func (t *pendingPush) printDeletions(ctx context.Context, v gitsync.DryRunResult
 	t.out.printf("This commit must be confirmed: %s.", v.Hold.Reason())
 	if report, err := t.predict(ctx, v); err == nil {
 		deleted := slices.DeleteFunc(report.Objects, func(c plan.ObjectChange) bool { return c.Action != plan.Delete })
-		for _, c := range deleted[:min(shownDeletions, len(deleted))] {
+		for _, c := range deleted[:min(shownItems, len(deleted))] {
 			t.out.printf("  - %s %s was at %s:%d", c.Kind, path.Join(c.Namespace, c.Name), c.Path, c.Line)
 		}
-		if remaining := len(deleted) - shownDeletions; remaining > 0 {
+		if remaining := len(deleted) - shownItems; remaining > 0 {
 			t.out.printf("  … and %d more: `mainstay plan` shows all", remaining)
 		}
 	}
@@ -126,21 +125,15 @@ func (t *pendingPush) printPrediction(ctx context.Context, v gitsync.DryRunResul
 	for _, image := range report.Images {
 		t.out.printf("  %s", image.Text())
 	}
-	for _, pending := range report.PendingDeletions {
-		t.out.printf("Warning: the data of %s.", pending)
-	}
-	t.printPrivileges(report.Privileges())
-}
-
-// printPrivileges lists the changes that gain access to nodes or Secrets.
-func (t *pendingPush) printPrivileges(privileges []effect.ObjectPrivilege) {
-	if len(privileges) > 0 {
-		t.out.printf("New privileges:")
-	}
-	for _, p := range privileges[:min(shownPrivileges, len(privileges))] {
-		t.out.printf("  %s", p)
-	}
-	if remaining := len(privileges) - shownPrivileges; remaining > 0 {
-		t.out.printf("  … and %d more", remaining)
+	for _, topic := range report.Topics() {
+		if len(topic.Items) > 0 {
+			t.out.printf("%s:", topic.Title)
+		}
+		for _, item := range topic.Items[:min(shownItems, len(topic.Items))] {
+			t.out.printf("  %s", item)
+		}
+		if remaining := len(topic.Items) - shownItems; remaining > 0 {
+			t.out.printf("  … and %d more", remaining)
+		}
 	}
 }
