@@ -64,11 +64,8 @@ func (a attempts) afterRejection(err error, now time.Time) attempts {
 
 // concernsOneCommit reports whether err means that the listener rejected this call but may accept others.
 func concernsOneCommit(err error) bool {
-	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok {
-		return rest.ConcernsOneRequest(rejected.Status)
-	}
 	failed, ok := errors.AsType[*receiver.Error](err)
-	return ok && failed.RetryAfter == 0 && rest.ConcernsOneRequest(failed.Status)
+	return rest.IsRejection(err) || ok && failed.RetryAfter == 0 && rest.ConcernsOneRequest(failed.Status)
 }
 
 // pauseIn returns how long a listener has asked to wait. It returns false if err is no such request.

@@ -3,9 +3,7 @@ package notify
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -23,24 +21,29 @@ const (
 	waitingRetry = time.Minute
 )
 
-// waitingStatus is the status of a commit that waits.
-type waitingStatus struct{ title, link, awaits string }
+// waitingCommit is the status of a commit that waits, and what it waits for.
+type waitingCommit struct {
+	forge.CommitStatus
+	awaits string
+}
 
 // ReportWaiting sets the status of the commits that wait for a remote input or a check. They have no Revision yet, so
 // Run does not see them. ReportWaiting runs until ctx is done.
 func ReportWaiting(ctx context.Context, s *state.Store, open forge.Opener, log *slog.Logger) error {
-	var reported map[waitingCommit]waitingStatus
+	sender := forge.Sender{Open: open}
+	var reported []waitingCommit
 	for {
-		changed := func(r state.Reader) bool { return !maps.Equal(waitingCommits(r), reported) }
+		changed := func(r state.Reader) bool { return !slices.Equal(waitingCommits(r), reported) }
 		if err := s.Await(ctx, changed); err != nil {
 			return err
 		}
 		if !backoff.Sleep(ctx, waitingDelay) {
 			return context.Cause(ctx)
 		}
-		now := waitingCommits(s.View())
-		if err := setWaitingStatuses(ctx, s, open, changedStatuses(reported, now)); err != nil {
-			log.Debug("set the status of a waiting commit", "err", err) // Run reports that the forge is down
+		view := s.View()
+		now := waitingCommits(view)
+		if outage, _ := sender.SendAll(ctx, waitingStatuses(view, reported, now)); outage != nil {
+			log.Debug("set the status of a waiting commit", "err", outage) // Run reports that the forge is down
 			backoff.Sleep(ctx, waitingRetry)
 			continue
 		}
@@ -48,73 +51,43 @@ func ReportWaiting(ctx context.Context, s *state.Store, open forge.Opener, log *
 	}
 }
 
-type waitingCommit struct{ submodule, hash string }
-
-func (c waitingCommit) compare(other waitingCommit) int {
-	return cmp.Or(cmp.Compare(c.submodule, other.submodule), cmp.Compare(c.hash, other.hash))
-}
-
-func waitingCommits(r state.Reader) map[waitingCommit]waitingStatus {
-	cluster := tables.Cluster(r)
-	if cluster == nil {
-		return nil
-	}
-	all := map[waitingCommit]waitingStatus{}
-	add := func(submodule string, queue []object.QueuedCommit, w *object.WaitingCommit) {
-		for _, q := range queue {
-			status := waitingStatus{title: "waiting: " + q.Summary(), link: q.Link, awaits: "its checks"}
-			all[waitingCommit{submodule, q.Commit}] = status
+func waitingCommits(r state.Reader) (all []waitingCommit) {
+	cluster := cmp.Or(tables.Cluster(r), &object.Cluster{})
+	for _, submodule := range cluster.Status.Submodules() {
+		add := func(commit, title, link, awaits string) {
+			status := forge.Status{State: forge.Pending, Title: title, Link: link}
+			status.Context = forge.StatusContext(cluster.Name, submodule)
+			c := forge.CommitStatus{Submodule: submodule, Commit: commit, Status: status}
+			all = append(all, waitingCommit{c, awaits})
 		}
-		if w != nil {
-			all[waitingCommit{submodule, w.Commit}] = waitingStatus{title: w.String(), awaits: w.Host}
+		status := cluster.Status.Of(submodule)
+		for _, q := range status.Queue {
+			if status.Waiting == nil || status.Waiting.Commit != q.Commit {
+				add(q.Commit, "waiting: "+q.Summary(), q.Link, "its checks")
+			}
 		}
-	}
-	add("", cluster.Status.Queue, cluster.Status.Waiting)
-	for _, f := range cluster.Status.Followed {
-		add(f.Name, f.Queue, f.Waiting)
+		if w := status.Waiting; w != nil {
+			add(w.Commit, w.String(), "", w.Host)
+		}
 	}
 	return all
 }
 
-type commitStatus struct {
-	waitingCommit
-	forge.Status
-}
-
-func changedStatuses(before, now map[waitingCommit]waitingStatus) (changes []commitStatus) {
-	for _, commit := range slices.SortedFunc(maps.Keys(before), waitingCommit.compare) {
-		if _, waits := now[commit]; !waits {
-			status := forge.Status{State: forge.Stopped, Title: "superseded while waiting for " + before[commit].awaits}
-			changes = append(changes, commitStatus{commit, status})
+// waitingStatuses returns the statuses of the commits that wait, or that have stopped waiting. It leaves the commits
+// that have a Revision to Run.
+func waitingStatuses(r state.Reader, before, now []waitingCommit) (all []forge.CommitStatus) {
+	for _, w := range before {
+		isSame := func(other waitingCommit) bool { return other.Commit == w.Commit && other.Context == w.Context }
+		if !slices.ContainsFunc(now, isSame) {
+			w.State, w.Title, w.Link = forge.Stopped, "superseded while waiting for "+w.awaits, ""
+			all = append(all, w.CommitStatus)
 		}
 	}
-	for _, commit := range slices.SortedFunc(maps.Keys(now), waitingCommit.compare) {
-		if w := now[commit]; w != before[commit] {
-			status := forge.Status{State: forge.Pending, Title: w.title, Link: w.link}
-			changes = append(changes, commitStatus{commit, status})
-		}
+	for _, w := range now {
+		all = append(all, w.CommitStatus)
 	}
-	return changes
-}
-
-// setWaitingStatuses leaves the commits that have a Revision to Run.
-func setWaitingStatuses(ctx context.Context, s *state.Store, open forge.Opener, changes []commitStatus) error {
-	failed := map[string]error{} // by submodule
-	for _, change := range changes {
-		view := s.View()
-		_, hasRevision := tables.RevisionOf(view, change.submodule, change.hash)
-		isFollowed := slices.Contains(tables.StatusOf(view, "").Submodules(), change.submodule)
-		if hasRevision || !isFollowed || failed[change.submodule] != nil {
-			continue
-		}
-		f, err := open(change.submodule)
-		if err != nil {
-			continue // only another commit can correct the address
-		}
-		change.Context = forge.StatusContext(tables.Cluster(view).Name, change.submodule)
-		if err := f.SetStatus(ctx, change.hash, change.Status); !concernsOneCommit(err) {
-			failed[change.submodule] = err
-		}
-	}
-	return errors.Join(slices.Collect(maps.Values(failed))...)
+	return slices.DeleteFunc(all, func(c forge.CommitStatus) bool {
+		_, hasRevision := tables.RevisionOf(r, c.Submodule, c.Commit)
+		return hasRevision
+	})
 }

@@ -43,13 +43,14 @@ type runner struct {
 	store        *state.Store
 	repositories map[string]*repository // by submodule; "" is the cluster's
 	templates    map[string]*template   // by project
-	posted       map[string]postedStatus
+	statuses     forge.Sender
 	lastError    string
 }
 
 // Run creates, updates and removes previews until ctx is done, and returns the cause. Only the leader runs it.
 func Run(ctx context.Context, c Config, store *state.Store) error {
 	r := &runner{Config: c, store: store, repositories: map[string]*repository{}, templates: map[string]*template{}}
+	r.statuses.Open = c.Forge
 	defer func() {
 		for _, repository := range r.repositories {
 			repository.close()
@@ -110,6 +111,9 @@ func (r *runner) watch(ctx context.Context, nextPoll time.Time) {
 		case <-ctx.Done():
 			return
 		case <-r.Git.PollNow:
+			for _, repository := range r.repositories {
+				repository.open.Next = time.Time{}
+			}
 			return
 		case <-time.After(wait):
 		}

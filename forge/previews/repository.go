@@ -22,6 +22,7 @@ import (
 type repository struct {
 	git   gitsync.Config
 	pulls *gitsync.Pulls
+	open  forge.PullLister
 	head  plumbing.Hash // of its branch, at the last poll
 }
 
@@ -42,8 +43,12 @@ func (r *runner) openRepository(submodule string) (*repository, error) {
 		return nil, err
 	}
 	known.close()
-	r.repositories[submodule] = &repository{git: git, pulls: pulls}
-	return r.repositories[submodule], nil
+	opened := &repository{git: git, pulls: pulls}
+	for _, p := range r.recordsOf(submodule) {
+		opened.open.Last = append(opened.open.Last, forge.Pull{Number: p.Pull})
+	}
+	r.repositories[submodule] = opened
+	return opened, nil
 }
 
 // openPull is an open pull request from the repository itself into its followed branch.
@@ -56,17 +61,10 @@ func refOf(branch string) string { return plumbing.NewBranchReferenceName(branch
 
 // list returns the open pull requests by number. It reads their branches, and not the Git host's own refs, so
 // that a commit of a fork cannot be mistaken for one of them.
-func (r *repository) list(ctx context.Context, host forge.Forge, known []object.Preview) (map[int]openPull, error) {
-	listed, err := host.Pulls(ctx)
-	isMissing := func(p object.Preview) bool {
-		return p.Deployed != nil && !slices.ContainsFunc(listed, func(l forge.Pull) bool { return l.Number == p.Pull })
-	}
-	if err == nil && slices.ContainsFunc(known, isMissing) { // a list skips entries if it changes between two pages
-		var again []forge.Pull
-		again, err = host.Pulls(ctx)
-		listed = slices.Concat(listed, again)
-	}
-	listed = slices.DeleteFunc(listed, func(p forge.Pull) bool { return p.Branch == "" || p.Target != r.git.Branch })
+func (r *repository) list(ctx context.Context, host forge.Forge) (map[int]openPull, error) {
+	listed, err := r.open.List(ctx, host, r.git.PollInterval())
+	isOther := func(p forge.Pull) bool { return p.Branch == "" || p.Target != r.git.Branch }
+	listed = slices.DeleteFunc(slices.Clone(listed), isOther)
 	if err != nil || len(listed) == 0 {
 		return nil, err
 	}

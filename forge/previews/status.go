@@ -1,60 +1,37 @@
 package previews
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/forge"
-	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// postedStatus is the last commit status that this leader has set for a preview.
-type postedStatus struct {
-	commit string
-	status forge.Status
-}
-
-// postStatuses sets the commit statuses that have changed. A removal changes only a pending one.
-func (r *runner) postStatuses(ctx context.Context) (err error) {
-	cluster, before := tables.Cluster(r.store.View()), r.posted
-	specs := r.specsBySubmodule(r.store.View())
-	r.posted = map[string]postedStatus{}
+// postStatuses sets the commit statuses that have changed. A removal changes only a pending one, because the commit may
+// have been merged.
+func (r *runner) postStatuses(ctx context.Context) error {
+	cluster, specs := tables.Cluster(r.store.View()), r.specsBySubmodule(r.store.View())
+	var all []forge.CommitStatus
 	for _, p := range cluster.Status.Previews {
-		next := postedStatus{p.Head, statusOf(&p)}
-		next.status.Context = forge.StatusContext(cluster.Name, p.Submodule) + "/preview"
+		next := forge.CommitStatus{Submodule: p.Submodule, Commit: p.Head, Status: statusOf(&p)}
+		next.Context = forge.StatusContext(cluster.Name, p.Submodule) + "/preview"
 		project, siblings := object.PreviewedProject(p.Namespace), specs[p.Submodule]
 		if len(siblings) > 0 && siblings[0].Project != project { // the first keeps its name, which may be required
-			next.status.Context += "/" + project
+			next.Context += "/" + project
 		}
-		switch {
-		case isOver(&p) && before[p.Namespace].status.State != forge.Pending: // its commit may have been merged
-		case next == before[p.Namespace]:
-			r.posted[p.Namespace] = next
-		case err == nil || concernsOneCommit(err): // otherwise the others would only wait for the same timeout
-			err = cmp.Or(r.post(ctx, &p, next), err)
+		isPending := func(sent forge.CommitStatus) bool {
+			return sent.Pull.Number == p.Pull && sent.Context == next.Context && sent.State == forge.Pending
+		}
+		if !isOver(&p) || slices.ContainsFunc(slices.Collect(maps.Keys(r.statuses.Sent)), isPending) {
+			all = append(all, next)
 		}
 	}
-	return err
-}
-
-func concernsOneCommit(err error) bool {
-	rejected, ok := errors.AsType[*rest.RejectedError](err)
-	return ok && rest.ConcernsOneRequest(rejected.Status)
-}
-
-func (r *runner) post(ctx context.Context, p *object.Preview, next postedStatus) error {
-	host, err := r.Forge(p.Submodule)
-	if err == nil {
-		err = host.SetStatus(ctx, next.commit, next.status)
-	}
-	if err == nil {
-		r.posted[p.Namespace] = next
-	}
-	return err
+	return errors.Join(r.statuses.SendAll(ctx, all))
 }
 
 func statusOf(p *object.Preview) forge.Status {

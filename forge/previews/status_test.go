@@ -37,7 +37,7 @@ func TestRejectedStatusBlocksNoOtherPullRequest(t *testing.T) {
 	for code, want := range map[int][]string{http.StatusUnprocessableEntity: {"old"}, http.StatusUnauthorized: nil} {
 		host := &failingHost{code: code}
 		r := &runner{store: statetest.New(t, cluster.DeepCopy())}
-		r.Forge = func(string) (forge.Forge, error) { return host, nil }
+		r.statuses.Open = func(string) (forge.Forge, error) { return host, nil }
 		if err := r.postStatuses(t.Context()); err == nil || !slices.Equal(host.commits, want) {
 			t.Errorf("after a %d, the error is %v and %v have a status; want %v", code, err, host.commits, want)
 		}

@@ -85,7 +85,7 @@ func (r *runner) poll(ctx context.Context, view state.Reader, want wanted) error
 		return err
 	}
 	before := r.recordsOf(want.submodule)
-	if want.open, err = repository.list(ctx, host, before); err != nil {
+	if want.open, err = repository.list(ctx, host); err != nil {
 		return err
 	}
 	if err := r.track(ctx, want); err != nil {

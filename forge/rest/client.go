@@ -52,6 +52,12 @@ type RejectedError struct {
 	SignIn bool   // the service responded with a sign-in page, which counts as the status 401
 }
 
+// IsRejection reports whether an error is a *RejectedError that concerns one request.
+func IsRejection(err error) bool {
+	rejected, ok := errors.AsType[*RejectedError](err)
+	return ok && ConcernsOneRequest(rejected.Status)
+}
+
 // ConcernsOneRequest reports whether a status rejects one request, while the service may accept others.
 func ConcernsOneRequest(status int) bool {
 	switch status {

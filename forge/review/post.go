@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/forge"
@@ -45,7 +44,8 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 	if t.pull.Target != inputs.branch && len(t.sharing) > 0 {
 		return commentErr // the status belongs to the pull requests into the branch
 	}
-	return cmp.Or(r.setStatus(ctx, host, t, status), commentErr)
+	sent := forge.CommitStatus{Submodule: inputs.submodule, Commit: t.Commit.String(), Status: status}
+	return cmp.Or(r.statuses.Send(ctx, sent), commentErr)
 }
 
 // reviewTask plans a task's ref, and records what that confirms.
@@ -82,23 +82,11 @@ func statusOf(review *Review) forge.Status {
 	return forge.Status{State: forge.Failure, Title: reason}
 }
 
-// setStatus sets a commit status unless it is unchanged, because GitHub accepts only a thousand updates for a commit.
-func (r *reviewer) setStatus(ctx context.Context, host forge.Forge, t task, status forge.Status) error {
-	commit := t.Commit.String()
-	if last := r.posted[t.Ref]; last.commit != commit || last.status != status {
-		// This replaces the status of every ref with the same commit.
-		maps.DeleteFunc(r.posted, func(_ string, other postedStatus) bool { return other.commit == commit })
-		if err := host.SetStatus(ctx, commit, status); err != nil {
-			return err
-		}
-	}
-	r.posted[t.Ref] = postedStatus{commit: commit, status: status, at: time.Now()}
-	return nil
-}
-
 // findDeletedComment makes a review due if its comment is gone. It looks only for the comment that was seen longest
 // ago, so that a poll costs one more call at most.
-func (r *reviewer) findDeletedComment(ctx context.Context, refs []gitsync.Pull, open []forge.Pull, branch string) {
+func (r *reviewer) findDeletedComment(
+	ctx context.Context, host forge.Forge, refs []gitsync.Pull, open []forge.Pull, branch string,
+) {
 	pulls, seen := matchPullsToRefs(refs, open, branch), map[int]time.Time{}
 	dueRef, oldest := "", time.Now().Add(-commentCheckInterval)
 	for ref, pull := range pulls {
@@ -111,8 +99,7 @@ func (r *reviewer) findDeletedComment(ctx context.Context, refs []gitsync.Pull, 
 		}
 	}
 	r.commentSeen = seen
-	host, err := r.Forge(r.Git.Submodule())
-	if dueRef == "" || err != nil {
+	if dueRef == "" {
 		return
 	}
 	number := pulls[dueRef].Number

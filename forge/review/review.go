@@ -7,6 +7,7 @@ package review
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -93,20 +94,22 @@ func reviewRepository(ctx context.Context, c Config, store *state.Store, turn *s
 		turn:        turn,
 		loader:      cmp.Or(c.Git.Loader, &load.Loader{}),
 		retries:     map[string]retryState{},
-		posted:      map[string]postedStatus{},
+		statuses:    forge.Sender{Open: c.Forge},
 		commentSeen: map[int]time.Time{},
 	}
 	work := health.PollingPullRequests(c.Git.Submodule(), c.Git.PollInterval())
+	var lastErr error
 	for {
 		if err := store.Await(ctx, followsPullRequests); err != nil {
 			return err
 		}
 		c.Git.Watchdog.Begin(work)
 		err := r.poll(ctx)
-		c.Git.Watchdog.Report(work, cmp.Or(err, r.open.err))
-		if err != nil && ctx.Err() == nil {
-			r.Log.Warn("cannot poll pull requests", "err", err)
+		c.Git.Watchdog.Report(work, err)
+		if err != nil && ctx.Err() == nil && err.Error() != fmt.Sprint(lastErr) {
+			r.Log.Warn("cannot poll pull requests; none will be planned", "err", err)
 		}
+		lastErr = err
 		if err := r.awaitPoll(ctx); err != nil {
 			return err
 		}
@@ -142,7 +145,7 @@ func (r *reviewer) awaitPoll(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-r.Git.PollNow:
-		r.pollRequested = true
+		r.open.Next = time.Time{}
 	case <-time.After(poll - pause):
 	}
 	return nil
@@ -156,15 +159,15 @@ type reviewer struct {
 	loader          *load.Loader
 	turn            *semaphore.Weighted // held during a plan, so that all repositories together use one processor
 	keyScanner      keyscan.Scanner
-	reviewed        reviewedHeads           // nil until the record is read
-	retries         map[string]retryState   // failed reviews that await a retry, keyed by ref
-	posted          map[string]postedStatus // the last commit status set, keyed by ref
-	commentSeen     map[int]time.Time       // when the comment of each open pull request was last written or looked for
-	branchInputs    planInputs              // what branchPlans were computed from
+	reviewed        reviewedHeads         // nil until the record is read
+	retries         map[string]retryState // failed reviews that await a retry, keyed by ref
+	statuses        forge.Sender
+	commentSeen     map[int]time.Time // when the comment of each open pull request was last written or looked for
+	branchInputs    planInputs        // what branchPlans were computed from
 	branchPlans     map[gitsync.Audience]*branchPlan
-	open            openPulls
-	hasPendingTasks bool // the last poll left tasks undone
-	pollRequested   bool // the next poll was requested, not triggered by the timer
+	open            forge.PullLister
+	listedAt        plumbing.Hash // the branch's head when open was last fetched
+	hasPendingTasks bool          // the last poll left tasks undone
 }
 
 // retryState holds the retry state of a failed review.
@@ -174,17 +177,11 @@ type retryState struct {
 	next time.Time
 }
 
-// postedStatus is the last commit status that this leader has set for a ref.
-type postedStatus struct {
-	commit string
-	status forge.Status
-	at     time.Time
-}
-
 // cluster returns the Cluster, with the branch and the running revision of the reviewer's repository.
 func (r *reviewer) cluster(view state.Reader) *object.Cluster {
 	cluster := *tables.Cluster(view)
 	cluster.Status = *cluster.Status.Of(r.Git.Submodule())
+	cluster.Status.Path = tables.StatusOf(view, "").Path // plans load the cluster's repository, too
 	if running, ok := tables.RunningRevision(view, r.Git.Submodule()); ok {
 		cluster.Status.Revision = running.Name
 	}
@@ -257,18 +254,24 @@ func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInp
 	}, err
 }
 
-// findTasks returns the tasks that are due, most urgent first. It returns none if the open pull requests are unknown,
+// findTasks returns the tasks that are due, most urgent first. It fails if the open pull requests are unknown,
 // because a branch's status could then replace that of a pull request.
 func (r *reviewer) findTasks(ctx context.Context, refs []gitsync.Pull, inputs planInputs) ([]task, error) {
 	if len(refs) == 0 {
-		r.open.err = nil // the list is not needed
 		return nil, r.dropConfirmations(ctx, inputs, nil)
 	}
-	open, ok := r.listOpen(ctx, inputs.commit)
-	if !ok {
-		return nil, nil
+	if inputs.commit != r.listedAt { // a pull request has probably been merged
+		r.open.Next, r.listedAt = time.Time{}, inputs.commit
 	}
-	r.findDeletedComment(ctx, refs, open, inputs.branch)
+	host, err := r.Forge(inputs.submodule)
+	if err != nil {
+		return nil, err
+	}
+	open, err := r.open.List(ctx, host, r.Git.PollInterval())
+	if err != nil {
+		return nil, err
+	}
+	r.findDeletedComment(ctx, host, refs, open, inputs.branch)
 	due := r.reviewed.dueTasks(refs, open, inputs, tables.Cluster(r.store.View()))
 	return r.prioritize(due), r.dropConfirmations(ctx, inputs, open)
 }
@@ -300,12 +303,15 @@ func (r *reviewer) prioritize(tasks []task) []task {
 		last := r.retries[t.Ref]
 		return last.head == t.head && time.Now().Before(last.next)
 	})
-	order := map[bool]int{true: 1}
+	order, sentAt := map[bool]int{true: 1}, map[string]time.Time{}
+	for status, at := range r.statuses.Sent {
+		sentAt[status.Commit] = at
+	}
 	slices.SortStableFunc(tasks, func(a, b task) int {
 		return cmp.Or(
 			a.queueRank()-b.queueRank(),
 			order[a.reviewedBefore]-order[b.reviewedBefore],
-			r.posted[a.Ref].at.Compare(r.posted[b.Ref].at),
+			sentAt[a.Commit.String()].Compare(sentAt[b.Commit.String()]),
 		)
 	})
 	return tasks
@@ -317,10 +323,10 @@ func (r *reviewer) markDone(ctx context.Context, t task, refs []gitsync.Pull) er
 	r.reviewed[t.Ref] = t.head
 	exists := map[string]bool{}
 	for _, ref := range refs {
-		exists[ref.Ref] = true
+		exists[ref.Ref], exists[ref.Commit.String()] = true, true
 	}
 	maps.DeleteFunc(r.reviewed, func(ref, _ string) bool { return !exists[ref] })
-	maps.DeleteFunc(r.posted, func(ref string, _ postedStatus) bool { return !exists[ref] })
+	maps.DeleteFunc(r.statuses.Sent, func(s forge.CommitStatus, _ time.Time) bool { return !exists[s.Commit] })
 	maps.DeleteFunc(r.retries, func(ref string, _ retryState) bool { return !exists[ref] })
 	return r.saveReviewedHeads(ctx, r.reviewed.pruned(refs))
 }
