@@ -8,21 +8,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // completeService adds the details of a Compose service to its workload.
-func completeService(o *Objects, w *Workload, spec *corev1.PodSpec) {
+func completeService(o *Objects, w *Workload) {
 	w.Images = nil
-	for c := range podspec.Containers(spec) { // a service that lends its network is an init container
-		w.Images = append(w.Images, c.Image)
-		if c.Name != w.Name {
-			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, o.find))
+	for _, member := range composeview.MembersOf(w.obj, o.find) {
+		w.Images = append(w.Images, member.Image)
+		if member.Name != w.Name {
+			w.With = append(w.With, member.Service)
 		}
-		w.Ports = append(w.Ports, composeview.PublishedPorts(c)...)
+		w.Ports = append(w.Ports, composeview.PublishedPorts(member.Container)...)
 	}
 }
 

@@ -114,8 +114,8 @@ func (v *Viewer) workloadOf(obj object.Object) Workload {
 	w := Workload{Item: v.workloadItem(obj), obj: obj}
 	spec, _ := object.PodSpec(obj)
 	w.Images = imagesOf(spec)
-	if w.Compose != nil {
-		completeService(v.Objects, &w, spec)
+	if w.Compose != nil && !composeview.IsScheduledRun(obj) {
+		completeService(v.Objects, &w)
 	}
 	if source, ok := v.Objects.sourceOf(obj); ok {
 		w.Commit, w.File = object.ShortHash(source.Spec.Commit), fileOf(source)

@@ -16,6 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -211,4 +213,22 @@ func PodsUsingClaim(namespace, claim string, pods []*corev1.Pod) (names []string
 		}
 	}
 	return slices.Compact(names)
+}
+
+// PodsByWorkload groups Pods by the UID of their top-level workload. counts chooses the Pods.
+func PodsByWorkload(
+	workloads []object.Object, pods []*corev1.Pod, counts func(top, controller object.Object, pod *corev1.Pod) bool,
+) map[types.UID][]*corev1.Pod {
+	byUID := map[types.UID]object.Object{}
+	for _, w := range workloads {
+		byUID[w.GetUID()] = w
+	}
+	found := map[types.UID][]*corev1.Pod{}
+	for _, pod := range pods {
+		controller, top := object.Owners(pod, func(ref *metav1.OwnerReference) object.Object { return byUID[ref.UID] })
+		if top != nil && counts(top, controller, pod) {
+			found[top.GetUID()] = append(found[top.GetUID()], pod)
+		}
+	}
+	return found
 }

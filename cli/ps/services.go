@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
@@ -117,11 +116,17 @@ func (l *Lister) readServices() ([]*Service, error) {
 // summarize returns a Service for each top-level workload and standalone Pod. In a Compose project, each container
 // gets one.
 func (in *objects) summarize(now time.Time) (rows []*Service) {
-	pods, hosts, balanced := in.podsByWorkload(), in.hostsByService(), in.balancedPorts()
-	names := map[types.NamespacedName]ID{}
+	slices.SortStableFunc(in.pods, func(a, b *corev1.Pod) int {
+		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
+	})
+	stays := func(_, _ object.Object, pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil }
+	pods := lookup.PodsByWorkload(in.workloads, in.pods, stays)
+	hosts, balanced := in.hostsByService(), in.balancedPorts()
+	var services []object.Object
 	for _, svc := range in.services {
-		names[types.NamespacedName{Namespace: svc.Namespace, Name: svc.Name}] = idOf(svc)
+		services = append(services, svc)
 	}
+	find := composeview.FinderOf(services)
 	all := slices.Clone(in.workloads)
 	for _, pod := range in.pods {
 		if composeview.PartOf(pod) == nil {
@@ -132,40 +137,19 @@ func (in *objects) summarize(now time.Time) (rows []*Service) {
 		if metav1.GetControllerOfNoCopy(w) != nil {
 			continue
 		}
-		spec, _ := object.PodSpec(w)
-		containers := spec.Containers[:min(1, len(spec.Containers))]
-		if composeview.PartOf(w) != nil {
-			containers = slices.Concat(spec.InitContainers, spec.Containers)
+		members := composeview.MembersOf(w, find)
+		if spec, _ := object.PodSpec(w); members == nil && len(spec.Containers) > 0 {
+			members = []composeview.Member{{Service: idOf(w).Name, Container: &spec.Containers[0]}}
 		}
-		for _, c := range containers {
-			s := &Service{ID: idOf(w), workload: w, traced: w}
-			if len(containers) > 1 && c.Name != w.GetName() { // it uses another service's network
-				s.Name = cmp.Or(names[types.NamespacedName{Namespace: w.GetNamespace(), Name: c.Name}].Name, c.Name)
-			}
-			s.Ports = slices.Concat(composeview.PublishedPorts(&c), balanced[s.ID], in.servicePorts(w))
+		for _, c := range members {
+			s := &Service{ID: ID{idOf(w).Project, c.Service}, workload: w, traced: w}
+			s.Ports = slices.Concat(composeview.PublishedPorts(c.Container), balanced[s.ID], in.servicePorts(w))
 			s.Hosts = hosts[s.ID]
 			s.observe(w, c.Name, pods[w.GetUID()], now)
 			rows = append(rows, s)
 		}
 	}
 	return rows
-}
-
-// podsByWorkload returns the Pods of each top-level workload, oldest first, without those that are being removed.
-func (in *objects) podsByWorkload() map[types.UID][]*corev1.Pod {
-	byUID := map[types.UID]object.Object{}
-	for _, w := range in.workloads {
-		byUID[w.GetUID()] = w
-	}
-	byAge := func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }
-	found := map[types.UID][]*corev1.Pod{}
-	for _, pod := range slices.SortedStableFunc(slices.Values(in.pods), byAge) {
-		_, top := object.Owners(pod, func(ref *metav1.OwnerReference) object.Object { return byUID[ref.UID] })
-		if top != nil && pod.DeletionTimestamp == nil {
-			found[top.GetUID()] = append(found[top.GetUID()], pod)
-		}
-	}
-	return found
 }
 
 func (in *objects) hostsByService() map[ID][]string {

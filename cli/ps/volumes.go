@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -48,7 +49,7 @@ func volumesOf(claims []*corev1.PersistentVolumeClaim, pods []*corev1.Pod, backu
 		byClaim[claim.Namespace+"/"+claim.Name] = &Volume{ID: idOf(claim), Created: claim.CreationTimestamp}
 	}
 	for _, pod := range slices.DeleteFunc(pods, podstatus.PodFinished) {
-		user := cmp.Or(pod.Labels[object.ComposeServiceLabel], pod.Name)
+		user := composeview.UserOf(pod)
 		for _, claim := range provision.Claims(pod) {
 			if v := byClaim[pod.Namespace+"/"+claim]; v != nil && !slices.Contains(v.Services, user) {
 				v.Services, v.Node = append(v.Services, user), cmp.Or(pod.Spec.NodeName, v.Node)

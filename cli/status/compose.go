@@ -11,11 +11,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/backup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // ComposeProject is a Compose project in a Status.
@@ -31,22 +29,16 @@ type ComposeProject struct {
 func (in *statusInput) composeProjects(notReady []Workload, find composeview.Finder) (projects []ComposeProject) {
 	byName := map[string]*ComposeProject{}
 	for _, obj := range in.workloads {
+		var names []string
+		for _, member := range composeview.MembersOf(obj, find) {
+			names = append(names, member.Service)
+		}
+		if names == nil {
+			continue
+		}
 		part := composeview.PartOf(obj)
-		if part == nil || part.Kind != composeview.Service || !part.IsMain(object.KindOf(obj).Kind) {
-			continue
-		}
-		if composeview.IsScheduledRun(obj) {
-			continue
-		}
 		p := cmp.Or(byName[part.Project], &ComposeProject{Name: part.Project})
 		byName[p.Name] = p
-		spec, _ := object.PodSpec(obj)
-		names := []string{part.Name}
-		for c := range podspec.Containers(spec) {
-			if c.Name != obj.GetName() {
-				names = append(names, composeview.ServiceOf(obj.GetNamespace(), c.Name, find))
-			}
-		}
 		p.Services = append(p.Services, names...)
 		i := slices.IndexFunc(notReady, func(w Workload) bool { return w.Compose != nil && *w.Compose == *part })
 		if i >= 0 && notReady[i].oldServes() {
@@ -95,24 +87,14 @@ func serviceCountCells(s Status) []output.Cell {
 
 // finder finds the workloads, Services and claims of Compose projects.
 func (in *statusInput) finder() composeview.Finder {
-	byRef := map[health.Ref]object.Object{}
-	add := func(obj object.Object) {
-		if composeview.PartOf(obj) != nil {
-			byRef[health.RefOf(obj)] = obj
-		}
-	}
-	for _, workload := range in.workloads {
-		add(workload)
-	}
+	all := slices.Clone(in.workloads)
 	for _, service := range in.services {
-		add(service)
+		all = append(all, service)
 	}
 	for _, claim := range in.claims {
-		add(claim)
+		all = append(all, claim)
 	}
-	return func(kind object.Kind, namespace, name string) object.Object {
-		return byRef[health.Ref{Kind: kind.Kind, Namespace: namespace, Name: name}]
-	}
+	return composeview.FinderOf(all)
 }
 
 // knownAs returns PROJECT/NAME for the namespace/name of a Compose project's Service or claim, and otherwise the key.

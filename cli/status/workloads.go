@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/resource"
 
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -71,7 +72,7 @@ func podPhase(p *corev1.Pod) string {
 // notReady lists the top-level workloads that are not completely ready, by namespace, kind and name. Pods that are
 // being deleted do not count.
 func (in *statusInput) notReady() []Workload {
-	owned := in.podsByOwner()
+	owned := lookup.PodsByWorkload(in.workloads, in.pods, object.IsUpToDate) // other Pods are about to be replaced
 	all := []Workload{}
 	for _, obj := range in.workloads {
 		if metav1.GetControllerOf(obj) != nil {
@@ -123,23 +124,6 @@ func (in *statusInput) workloadOf(obj object.Object, why *health.Unready) Worklo
 		w.Reason += ": " + w.output
 	}
 	return w
-}
-
-// podsByOwner returns the Pods of each workload, keyed by the workload's UID. It omits Pods with an outdated template,
-// because they are about to be replaced.
-func (in *statusInput) podsByOwner() map[types.UID][]*corev1.Pod {
-	byUID := map[types.UID]object.Object{}
-	for _, w := range in.workloads {
-		byUID[w.GetUID()] = w
-	}
-	found := map[types.UID][]*corev1.Pod{}
-	for _, p := range in.pods {
-		controller, top := object.Owners(p, func(ref *metav1.OwnerReference) object.Object { return byUID[ref.UID] })
-		if top != nil && object.IsUpToDate(top, controller, p) {
-			found[top.GetUID()] = append(found[top.GetUID()], p)
-		}
-	}
-	return found
 }
 
 func (p *printer) notReady(all []Workload) {

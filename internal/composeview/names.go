@@ -9,6 +9,19 @@ import (
 // Finder returns an object, or nil if it does not exist.
 type Finder func(kind object.Kind, namespace, name string) object.Object
 
+// FinderOf returns a Finder for those objects that belong to Compose projects.
+func FinderOf(objects []object.Object) Finder {
+	byName := map[[3]string]object.Object{}
+	for _, obj := range objects {
+		if PartOf(obj) != nil {
+			byName[[3]string{object.KindOf(obj).Kind, obj.GetNamespace(), obj.GetName()}] = obj
+		}
+	}
+	return func(kind object.Kind, namespace, name string) object.Object {
+		return byName[[3]string{kind.Kind, namespace, name}]
+	}
+}
+
 // ServiceOf returns Compose's name for the service that a container of a project runs. The Service of the container's
 // name has it. Without one, the result is the container's name.
 func ServiceOf(namespace, container string, find Finder) string {
