@@ -69,10 +69,11 @@ func whyUntrue(s *server.InProcess, alert receiver.PayloadAlert) string {
 		// A container that keeps failing may be back before its last failure is reported.
 		recoveredAt := checks.RecoveredAt(f)
 		hasJustFailedAgain := time.Since(recoveredAt) < 2*time.Second
+		saysNotReady := f.IsNodeDown() || f.Reason == "NotJoined"
 		switch {
 		case !recoveredAt.IsZero() && !hasJustFailedAgain:
 			return "the problem is over"
-		case isNode && f.Root == health.RefOf(node) && object.NodeReady(node) == f.IsNodeDown():
+		case isNode && f.Root == health.RefOf(node) && object.NodeReady(node) == saysNotReady:
 			return "the node is in another state"
 		}
 		return ""

@@ -10,6 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -40,7 +41,11 @@ func (l *life) loseAgent() func() {
 // loseAgentOf stops an agent for longer than Pods tolerate that. Its containers keep running.
 func (l *life) loseAgentOf(node string) {
 	l.note("stop the agent of %s for six minutes", node)
-	defer l.allowMovesFrom(node)()
+	leaving := []string{node}
+	if n, ok := state.Get[*corev1.Node](l.view(), state.Key{Name: node}); !ok || !object.NodeReady(n) {
+		leaving = lifeNodes // it has not joined since a rebuild, so it returns with surplus Pods, and any may go
+	}
+	defer l.allowMovesFrom(leaving...)()
 	l.cluster.nodes[node].stop()
 	time.Sleep(6 * time.Minute)
 	l.checkNothingIsDisconnected()

@@ -65,7 +65,7 @@ func TestRandomLives(t *testing.T) {
 			l.sufferOnDatabaseNode()
 			l.retireNode()
 		})
-	}, 10009, 10026, 10098, 10353)
+	}, 10009, 10026, 10098, 10353, 31092)
 }
 
 // life is a cluster, its repository, and what its user knows about them.
