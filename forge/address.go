@@ -44,16 +44,16 @@ func ResolveAddress(repo, kind, webURL string) Address {
 // AddressOf returns the address of a cluster's repository, or that of one of its followed submodules.
 func AddressOf(cluster *object.Cluster, submodule string) Address {
 	declared := cmp.Or(cluster.Spec.Forge, &object.ForgeSpec{})
-	own := ResolveAddress(cluster.Status.Repo, declared.Kind, declared.URL)
-	if submodule == "" {
-		return own
-	}
-	return own.followed(cluster.Status.Of(submodule).Repo)
+	return addressIn(cluster.Status.Repo, *declared, cluster.Status.Of(submodule).Repo)
 }
 
-// followed returns the address of a submodule's repository. A commit has named that, so it gets the token only if the
-// cluster's repository would at the same address.
-func (a Address) followed(repo string) Address {
+// addressIn returns the address of a repository in a cluster whose own repository is at own. A commit has named any
+// other repository, so that gets the token only if the cluster's repository would at the same address.
+func addressIn(own string, declared object.ForgeSpec, repo string) Address {
+	a := ResolveAddress(own, declared.Kind, declared.URL)
+	if repo == own {
+		return a
+	}
 	other := ResolveAddress(repo, "", "")
 	if originOf(other.URL) == originOf(a.derivedURL) {
 		other.Kind = a.Kind

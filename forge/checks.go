@@ -22,11 +22,7 @@ var errNoChecks = errors.New("checks can be read only from GitHub, GitLab, Gitea
 
 // OpenChecks is a checks.Opener.
 func (a *Access) OpenChecks(repo checks.Repository, declared object.ForgeSpec) (checks.Lister, error) {
-	address := ResolveAddress(repo.Own, declared.Kind, declared.URL)
-	if repo.Submodule != "" {
-		address = address.followed(repo.Followed)
-	}
-	host, err := a.open(address, "")
+	host, err := a.open(addressIn(repo.Own, declared, cmp.Or(repo.Location, repo.Own)), "")
 	if err != nil {
 		return nil, err
 	}

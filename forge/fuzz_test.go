@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // FuzzWebhookHeader checks that a request is accepted only if it has the secret, or the signature of its body.
@@ -37,10 +39,11 @@ func FuzzAddress(f *testing.F) {
 	f.Add("ssh://git@git.example.com:2222/ops/app.git")
 	f.Add("ssh.dev.azure.com:v3/org/project/app")
 	f.Add("https://git.example.com/ops/app.git")
-	own := ResolveAddress("https://git.example.com/ops/deploy.git", Gitea, "https://web.example.com/ops/deploy")
+	const own = "https://git.example.com/ops/deploy.git"
+	declared := object.ForgeSpec{Kind: Gitea, URL: "https://web.example.com/ops/deploy"}
 	f.Fuzz(func(t *testing.T, repo string) {
-		direct, followed := ResolveAddress(repo, "", ""), own.followed(repo)
-		if followed.URL != direct.URL && originOf(direct.URL) != originOf(own.derivedURL) {
+		direct, followed := ResolveAddress(repo, "", ""), addressIn(own, declared, repo)
+		if followed.URL != direct.URL && originOf(direct.URL) != originOf(own) {
 			t.Errorf("%q becomes %q", direct.URL, followed.URL)
 		}
 		if _, parts, err := followed.split(); err == nil && len(parts) < 2 {

@@ -7,8 +7,9 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
-	"github.com/go-git/go-git/v5/plumbing/storer"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	own "github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -65,114 +66,36 @@ func (l *commitLoader) compareWithActive(ctx context.Context, c commit) (unrelat
 	return "", skipped
 }
 
-// firstParents returns the first-parent ancestors of a commit, newest first. It stops at the first ancestor that is
-// missing from objects or is in old.
-func firstParents(objects storer.EncodedObjectStorer, hash plumbing.Hash, old map[plumbing.Hash]bool) []plumbing.Hash {
-	var skipped []plumbing.Hash
-	for len(skipped) < maxSkipped {
-		c, err := object.GetCommit(objects, hash)
-		if err != nil || len(c.ParentHashes) == 0 {
-			break
-		}
-		hash = c.ParentHashes[0]
-		if old[hash] || objects.HasEncodedObject(hash) != nil {
-			break
-		}
-		skipped = append(skipped, hash)
+// firstParents returns the first-parent ancestors of a commit that are among the added commits, newest first.
+func firstParents(added []*object.Commit, hash plumbing.Hash) (ancestors []plumbing.Hash) {
+	byHash := map[plumbing.Hash]*object.Commit{}
+	for _, c := range added {
+		byHash[c.Hash] = c
 	}
-	return skipped
-}
-
-// reachability records from which of two commits an ancestor is reachable.
-type reachability int
-
-const (
-	fromNew reachability = 1 << iota
-	fromOld
-	fromBoth = fromNew | fromOld
-)
-
-// haveCommonAncestor reports whether two commits share an ancestor. It walks both histories, newest commit first, until
-// they meet or end. Histories that do not meet within maxHistory commits count as unrelated. old may be missing from
-// objects, in which case old cannot be an ancestor of newer.
-func haveCommonAncestor(objects storer.EncodedObjectStorer, newer, old plumbing.Hash) (bool, error) {
-	reached := map[plumbing.Hash]reachability{newer: fromNew, old: fromOld}
-	first, err := object.GetCommit(objects, newer)
-	if err != nil {
-		return false, err
-	}
-	queue := commitQueue{first}
-	switch before, err := object.GetCommit(objects, old); {
-	case err == nil:
-		queue = append(queue, before)
-	case !errors.Is(err, plumbing.ErrObjectNotFound):
-		return false, err
-	}
-	for steps := 0; len(queue) > 0 && steps < maxHistory; steps++ {
-		c := queue.popNewest()
-		for _, parent := range c.ParentHashes {
-			before := reached[parent]
-			reached[parent] |= reached[c.Hash]
-			switch {
-			case reached[parent] == fromBoth:
-				return true, nil
-			case before != 0:
-				continue
-			}
-			next, err := object.GetCommit(objects, parent)
-			if err != nil {
-				return false, err // a shallow history ends here
-			}
-			queue = append(queue, next)
+	for c := byHash[hash]; c != nil && len(c.ParentHashes) > 0 && len(ancestors) < maxSkipped; {
+		if c = byHash[c.ParentHashes[0]]; c != nil {
+			ancestors = append(ancestors, c.Hash)
 		}
 	}
-	return false, nil
+	return ancestors
 }
-
-// commitQueue holds the commits that a walk has yet to visit.
-type commitQueue []*object.Commit
-
-// popNewest removes the commit with the latest commit time.
-func (q *commitQueue) popNewest() *object.Commit {
-	newest := slices.MaxFunc(*q, func(a, b *object.Commit) int { return a.Committer.When.Compare(b.Committer.When) })
-	*q = slices.DeleteFunc(*q, func(c *object.Commit) bool { return c == newest })
-	return newest
-}
-
-// recentHistory limits how many ancestors of the old commit are compared with those of the new one.
-const recentHistory = 1000
 
 // compareHistory implements repository.
-func (*localRepository) compareHistory(_ context.Context, c commit, old plumbing.Hash) (ancestry, error) {
-	return localAncestry(c, old)
+func (*localRepository) compareHistory(ctx context.Context, c commit, old plumbing.Hash) (ancestry, error) {
+	return localAncestry(ctx, c, old)
 }
 
-// localAncestry implements compareHistory for a repository whose whole history is available locally.
-func localAncestry(c commit, old plumbing.Hash) (ancestry, error) {
-	related, err := haveCommonAncestor(c.objects, c.hash, old)
-	if err != nil || !related {
+// localAncestry implements compareHistory for a repository on this host. Histories that meet only beyond the limit of
+// package merge count as unrelated, and so does a commit that the repository has lost.
+func localAncestry(ctx context.Context, c commit, old plumbing.Hash) (ancestry, error) {
+	_, err := merge.Base(ctx, c.objects, old, c.hash)
+	isLost := c.objects.HasEncodedObject(old) != nil && !verify.IsShallow(c.objects)
+	if isLost || errors.Is(err, merge.ErrUnrelated) || errors.As(err, new(*merge.LimitError)) {
+		return ancestry{}, nil
+	}
+	if err != nil {
 		return ancestry{}, err
 	}
-	return ancestry{related: true, skipped: firstParents(c.objects, c.hash, recentAncestors(c.objects, old))}, nil
-}
-
-// recentAncestors returns a commit and about recentHistory of its newest ancestors.
-func recentAncestors(objects storer.EncodedObjectStorer, start plumbing.Hash) map[plumbing.Hash]bool {
-	known := map[plumbing.Hash]bool{start: true}
-	var queue commitQueue
-	add := func(hash plumbing.Hash) {
-		if c, err := object.GetCommit(objects, hash); err == nil {
-			queue = append(queue, c)
-		}
-	}
-	for add(start); len(queue) > 0 && len(known) < recentHistory; {
-		c := queue.popNewest()
-		for _, parent := range c.ParentHashes {
-			if !known[parent] {
-				known[parent] = true
-				add(parent)
-			}
-		}
-	}
-	return known
+	added, err := merge.AddedCommits(ctx, c.objects, old, c.hash)
+	return ancestry{related: true, skipped: firstParents(added, c.hash)}, err
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/storage/memory"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/intent"
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/mainstay-cluster/mainstay/internal/gitclient"
 )
 
@@ -20,49 +21,22 @@ const maxHistoryBytes = 32 << 20
 // compareHistory implements repository. The cache has no history, so this method asks the host for the commits that are
 // reachable from c but not from old. If the host omits the parent of any such commit, that parent is a common ancestor.
 func (s *remoteRepository) compareHistory(ctx context.Context, c commit, old plumbing.Hash) (ancestry, error) {
-	commits, err := s.commitsAfter(ctx, old, c.hash)
-	if err != nil {
-		return ancestry{}, err
+	added, err := s.commitsAfter(ctx, old, c.hash)
+	parents := sets.New[plumbing.Hash]()
+	for _, commit := range added {
+		parents.Insert(commit.ParentHashes...)
 	}
-	if len(commits.Commits) == 0 {
-		return ancestry{related: true}, nil // the branch was reset to an ancestor of old
+	for _, commit := range added {
+		parents.Delete(commit.Hash)
 	}
-	for _, encoded := range commits.Commits {
-		decoded, err := object.DecodeCommit(commits, encoded)
-		if err != nil {
-			return ancestry{}, fmt.Errorf("read the history: %w", err)
-		}
-		for _, parent := range decoded.ParentHashes {
-			if commits.HasEncodedObject(parent) != nil {
-				return ancestry{related: true, skipped: firstParents(commits, c.hash, nil)}, nil
-			}
-		}
-	}
-	return ancestry{}, nil
-}
-
-// history returns the History on the host.
-func (s *remoteRepository) history(ctx context.Context) intent.History {
-	return func(old plumbing.Hash, tips ...plumbing.Hash) (all []*object.Commit, _ error) {
-		commits, err := s.commitsAfter(ctx, old, tips...)
-		if err != nil {
-			return nil, err
-		}
-		for _, encoded := range commits.Commits {
-			decoded, err := object.DecodeCommit(commits, encoded)
-			if err != nil {
-				return nil, fmt.Errorf("read the history: %w", err)
-			}
-			all = append(all, decoded)
-		}
-		return all, nil
-	}
+	isReset := len(added) == 0 // the branch is at an ancestor of old
+	return ancestry{related: isReset || len(parents) > 0, skipped: firstParents(added, c.hash)}, err
 }
 
 // commitsAfter fetches the commits that are reachable from tips, but not from old.
 func (s *remoteRepository) commitsAfter(
 	ctx context.Context, old plumbing.Hash, tips ...plumbing.Hash,
-) (*memory.Storage, error) {
+) (all []*object.Commit, _ error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
 	defer cancel()
 	commits := memory.NewStorage()
@@ -73,5 +47,12 @@ func (s *remoteRepository) commitsAfter(
 	if err != nil {
 		return nil, s.wrapError(ctx, "read the history", err)
 	}
-	return commits, nil
+	for _, encoded := range commits.Commits {
+		decoded, err := object.DecodeCommit(commits, encoded)
+		if err != nil {
+			return nil, fmt.Errorf("read the history: %w", err)
+		}
+		all = append(all, decoded)
+	}
+	return all, nil
 }

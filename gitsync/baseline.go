@@ -82,7 +82,7 @@ func chooseScope(
 	for _, pin := range rev.Spec.Pins {
 		project := pin.Name()
 		owner := tables.RevisionIn(r, project)
-		isRollingOut := owner.Spec.Submodule != "" && owner.Status.Phase == object.RevisionActive
+		isRollingOut := owner.Spec.Submodule == project && owner.Status.Phase == object.RevisionActive
 		isInherited := inherits && owner.Name == previous.Name
 		isAffected := isEdited[project] || isExpected[project] || isInherited
 		if hasMoved(tables.LatestRevision(r).Spec.Pin(project), pin) || isAffected && !isRollingOut {

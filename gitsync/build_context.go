@@ -18,7 +18,7 @@ import (
 func WriteBuildContext(
 	ctx context.Context, c Config, view state.Reader, w io.Writer, since string, b *object.Build,
 ) error {
-	if p := tables.PreviewIn(view, b.Namespace); p != nil {
+	if p := tables.StatusOf(view, "").PreviewIn(b.Namespace); p != nil {
 		return c.writePreviewContext(ctx, view, w, since, b, p)
 	}
 	spec := &tables.LatestRevision(view).Spec

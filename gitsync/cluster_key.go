@@ -39,9 +39,6 @@ func (l *commitLoader) openClusterKey(file clusterkey.File) []object.Problem {
 // leader has the key even if the Git host is down, or the newest commit is rejected. Any commit will do, because only a
 // key with the recorded fingerprint is used. Those who need the key report that it is missing.
 func (l *commitLoader) recallClusterKey(ctx context.Context) {
-	if l.submodule != "" {
-		return
-	}
 	view := l.store.View()
 	cluster := tables.Cluster(view)
 	isMissing := func() bool { return l.ClusterKeys.Get(cluster.Status.ClusterKey) == nil }

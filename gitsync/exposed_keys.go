@@ -16,9 +16,6 @@ const maxExposedKeys = 20
 // scanForKeys records the private keys in a head, even in one that was rejected. It runs after the activation, which
 // need not wait for it. The error is that of the store.
 func (f *follower) scanForKeys(ctx context.Context, tip head) error {
-	if f.submodule != "" {
-		return nil
-	}
 	view := f.store.View()
 	if tip.hash == f.scannedHead || tables.Level(view) < object.SafeguardsLevel || f.mayBeUntrusted(view, tip) {
 		return nil

@@ -147,12 +147,8 @@ func specAfterRollback(r state.Reader, rev *object.Revision) *object.RevisionSpe
 	if effects := rev.Status.Rollback; effects != nil {
 		earlier = effects.Pins
 	}
-	after := &object.RevisionSpec{Submodule: rev.Spec.Submodule, Commit: fallback.Spec.BaseCommit()}
-	after.Pins = submodules.Restore(running.Pins, earlier, tables.ScopeOf(r, rev))
-	if after.Submodule != "" {
-		after.Base, after.Commit = running.BaseCommit(), after.Pin(after.Submodule).Commit
-	}
-	return after
+	running.Pins = submodules.Restore(running.Pins, earlier, tables.ScopeOf(r, rev))
+	return running.Moved(rev.Spec.Submodule, cmp.Or(running.Pin(rev.Spec.Submodule).Commit, fallback.Spec.BaseCommit()))
 }
 
 // sparedBy returns the followed projects that a revision has changed, but that its rollback would leave alone.

@@ -62,6 +62,13 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 	if err := f.redactOldRevisions(ctx); err != nil && ctx.Err() == nil {
 		f.log.Warn("cannot redact possible secrets in older revisions", "err", err) // the next leader tries again
 	}
+	f.behindSince = &metrics.behindSince
+	f.afterPoll = func(ctx context.Context, tip head) error {
+		if f.isActive(tip) {
+			f.removeUnusedCaches(store.View())
+		}
+		return f.scanForKeys(ctx, tip)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.forwardPollRequests(ctx) })
 	before := store.View().Version
@@ -119,6 +126,9 @@ type follower struct {
 	checks    checks.Poller
 	checkedAt time.Time
 
+	behindSince *atomic.Pointer[time.Time]        // when the branch got ahead of the cluster; holds nil while in sync
+	afterPoll   func(context.Context, head) error // runs after each poll that has succeeded
+
 	keyScanner  keyscan.Scanner
 	scannedHead plumbing.Hash
 
@@ -165,6 +175,8 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		downloader:    downloader{config: c},
 		wake:          make(chan struct{}, 1),
 		startedAt:     time.Now(),
+		behindSince:   new(atomic.Pointer[time.Time]),
+		afterPoll:     func(context.Context, head) error { return nil },
 	}, nil
 }
 
@@ -252,17 +264,14 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 		return f.advanceQueue(ctx, tip)
 	}
 	now := time.Now()
-	since := now
-	if f.submodule == "" {
-		since = f.metrics.startLag(now)
-	}
+	f.behindSince.CompareAndSwap(nil, &now)
 	if wait := f.limiter.reserve(now); wait > 0 {
 		return wait // heads that are superseded during the wait are skipped
 	}
 	if err := f.dropRewritten(ctx, tip); err != nil {
 		return f.handleFailure(ctx, "fetch", err)
 	}
-	if step, err := f.syncCommit(ctx, tip, since); err != nil {
+	if step, err := f.syncCommit(ctx, tip, *f.behindSince.Load()); err != nil {
 		return f.handleSyncError(ctx, tip, step, err)
 	}
 	f.syncedHead = tip.hash
@@ -294,16 +303,14 @@ func (f *follower) branch() string {
 
 // handleSuccess clears earlier errors and returns the time to the next poll.
 func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
-	if f.submodule == "" {
-		f.metrics.endLag()
-	}
+	f.behindSince.Store(nil)
 	f.downloader.switchTo(plumbing.ZeroHash)
 	if f.loggedError != "" {
 		f.log.Info("repository is readable again", "branch", tip.branch, "commit", shortHash(tip.hash))
 	}
 	f.failures = 0
 	f.loggedError = ""
-	if err := errors.Join(f.clearError(ctx, tip), f.scanForKeys(ctx, tip)); err != nil {
+	if err := errors.Join(f.clearError(ctx, tip), f.afterPoll(ctx, tip)); err != nil {
 		f.log.Debug("record the head", "err", err)
 		return writeRetryDelay
 	}

@@ -71,6 +71,16 @@ type historyWalk struct {
 	pending map[plumbing.Hash]map[string]bool // for each queued commit, the files to search for from there
 }
 
+// commitQueue holds the commits that a walk has yet to visit.
+type commitQueue []*object.Commit
+
+// popNewest removes the commit with the latest commit time.
+func (q *commitQueue) popNewest() *object.Commit {
+	newest := slices.MaxFunc(*q, func(a, b *object.Commit) int { return a.Committer.When.Compare(b.Committer.When) })
+	*q = slices.DeleteFunc(*q, func(c *object.Commit) bool { return c == newest })
+	return newest
+}
+
 // isDone reports whether the newest change of a group of files has been found.
 func (w *historyWalk) isDone(group []string) bool {
 	return len(group) == 0 || slices.ContainsFunc(group, func(name string) bool { return w.found[name].hash != "" })

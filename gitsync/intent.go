@@ -9,6 +9,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 	corev1 "k8s.io/api/core/v1"
 
+	gitobject "github.com/go-git/go-git/v5/plumbing/object"
+
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -23,7 +25,7 @@ func TargetOf(r state.Reader, submodule string) intent.Target {
 	cluster := cmp.Or(tables.Cluster(r), &object.Cluster{})
 	target := intent.TargetOf(cluster, submodule, slices.Collect(state.List[*object.Revision](r, "")))
 	all := slices.Collect(state.List[*corev1.PersistentVolume](r, ""))
-	target.HasNothingToKeep = submodule != "" || !slices.ContainsFunc(all, volumes.CanBeKept)
+	target.HasNothingToKeep = !slices.ContainsFunc(all, volumes.CanBeKept)
 	return target
 }
 
@@ -68,7 +70,9 @@ func (l *commitLoader) readIntent(ctx context.Context, c *loadedCommit) {
 
 func (l *commitLoader) history(ctx context.Context, objects storer.EncodedObjectStorer) intent.History {
 	if remote, ok := l.repository.(*remoteRepository); ok {
-		return remote.history(ctx)
+		return func(old plumbing.Hash, tips ...plumbing.Hash) ([]*gitobject.Commit, error) {
+			return remote.commitsAfter(ctx, old, tips...)
+		}
 	}
 	return intent.LocalHistory(ctx, objects)
 }

@@ -51,6 +51,8 @@ type loadedCommit struct {
 	before  *object.RevisionSpec // of the revision that was active at the load; nil if nothing was loaded
 	taken   []object.Pin         // see takeHeads
 	omitted []string             // the followed projects that stay as they run; see brokenProjects
+	// baseBranch is the branch of the cluster's repository. It is "" if the commit is of another repository.
+	baseBranch string
 	// takenHeads has the heads that takeHeads has fetched, by project. Each counts as its project's last change.
 	takenHeads map[string]lastChange
 
@@ -97,10 +99,7 @@ func (l *commitLoader) loadTree(ctx context.Context, c *loadedCommit) error {
 	c.unrelated, c.skipped = l.compareWithActive(ctx, c.commit)
 	view := l.store.View()
 	c.isEmpty = changesNoFile(view, c.commit)
-	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Decrypt: !c.isProposal}
-	if l.submodule == "" {
-		next.Branch = c.branch
-	}
+	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Branch: c.baseBranch, Decrypt: !c.isProposal}
 	if isNewCommit(view, *c) {
 		next.Accepted = upgrade.Accepted(c.message)
 	}

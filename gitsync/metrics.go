@@ -1,7 +1,6 @@
 package gitsync
 
 import (
-	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -75,13 +74,3 @@ func (m *Metrics) lag() float64 {
 	}
 	return 0
 }
-
-// startLag records that the branch is at a commit that is neither active nor rejected. It returns when the lag began.
-func (m *Metrics) startLag(now time.Time) time.Time {
-	since := cmp.Or(m.behindSince.Load(), &now)
-	m.behindSince.Store(since)
-	return *since
-}
-
-// endLag records that the branch's head is active or rejected.
-func (m *Metrics) endLag() { m.behindSince.Store(nil) }

@@ -43,7 +43,7 @@ func (s *ownRepository) objects(context.Context, head, cacheMode) (storer.Encode
 
 // compareHistory implements repository. old may have been garbage-collected after a force push. The pushed commit was
 // compared with old before the branch moved, so the branch's head can stand in for old.
-func (s *ownRepository) compareHistory(_ context.Context, c commit, old plumbing.Hash) (ancestry, error) {
+func (s *ownRepository) compareHistory(ctx context.Context, c commit, old plumbing.Hash) (ancestry, error) {
 	repo, err := s.origin.Open()
 	if err != nil {
 		return ancestry{}, err
@@ -54,7 +54,7 @@ func (s *ownRepository) compareHistory(_ context.Context, c commit, old plumbing
 	if old == c.hash {
 		return ancestry{related: true}, nil
 	}
-	return localAncestry(c, old)
+	return localAncestry(ctx, c, old)
 }
 
 // watch implements repository.

@@ -20,9 +20,7 @@ const minCheckInterval = 5 * time.Second
 func (c Config) checkedRepository() checks.Repository {
 	repo := checks.Repository{Submodule: c.submodule}
 	repo.Own, _ = c.own().Location() // no follower starts with an invalid location
-	if c.submodule != "" {
-		repo.Followed, _ = c.Location()
-	}
+	repo.Location, _ = c.Location()
 	return repo
 }
 

@@ -113,14 +113,12 @@ func (l *commitLoader) checkUpgrade(ctx context.Context) (notes []object.Problem
 func (l *commitLoader) findDeferrals(
 	ctx context.Context, view *state.Snapshot, rev *object.Revision, record upgrade.Record,
 ) ([]upgrade.Deferral, []plan.Desired, error) {
-	branch := rev.Spec.Branch
-	if rev.Spec.Submodule != "" {
-		branch = tables.StatusOf(view, "").Branch
-	}
 	own := l.own()
-	own.Branch = branch
-	trees := own.OpenTrees(view)
-	trees.mayFetch = true // the branch may have moved on
+	own.Branch = tables.StatusOf(view, "").Branch
+	if base, ok := tables.RunningRevision(view, ""); ok {
+		own.Branch = base.Spec.Branch
+	}
+	trees := own.OpenTrees(view).OrFetch() // the branch may have moved on
 	defer trees.Close()
 	tree, err := trees.Of(ctx, &rev.Spec, nil)
 	if err != nil {
@@ -129,7 +127,7 @@ func (l *commitLoader) findDeferrals(
 	inputs := storedInputs{view, fetcherFunc(l.fetchCommit)}
 	set, problems, err := l.loader.LoadWith(ctx, remote.WithFetcher(tree, inputs), load.Options{
 		Decrypt:   true,
-		Branch:    branch,
+		Branch:    own.Branch,
 		Deferrals: record.Deferrals,
 		Accepted:  &load.Accepted{Level: record.Level, MayWaive: func(object.Problem) bool { return true }},
 	})

@@ -39,7 +39,7 @@ func (e *syncEnv) isActive(tip head) bool {
 // isActiveCommit is like isActive, but the last head may have been another commit.
 func (e *syncEnv) isActiveCommit(r state.Reader, tip head) bool {
 	status, active := e.status(r), tables.LatestRevision(r)
-	if status.Repo != e.repo || status.Path != e.Path {
+	if status.Repo != e.repo || tables.StatusOf(r, "").Path != e.Path {
 		return false
 	}
 	return !active.IsRejectedOrHeld() && active.Spec.CommitOf(e.submodule) == tip.hash.String()
@@ -59,11 +59,6 @@ func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now 
 	activation := PrepareActivation(tx, a.store.View(), rev, p, now)
 	c.baseline = activation.Baseline
 	supersede(tx, &rev.Spec, now)
-	if base := tables.ActiveRevision(tx, ""); c.submodule != "" {
-		upgrade.DropDeferrals(tx, name, base.Name, base.Status.Fallback)
-	} else {
-		upgrade.DropDeferrals(tx, name, activation.Fallback)
-	}
 	recommendHolding(cluster, &c)
 	cluster.Status.SetFollowed(c.spec.Pins)
 	n := p.Counts
@@ -81,6 +76,8 @@ func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now 
 		Untried:     activation.Untried,
 	})
 	a.recordHead(tx, cluster, c.head, name)
+	base := tables.ActiveRevision(tx, "")
+	upgrade.DropDeferrals(tx, name, base.Name, base.Status.Fallback)
 }
 
 // partsToStore returns RevisionStatus.Parts, if every server of the cluster knows that field.

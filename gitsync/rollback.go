@@ -140,6 +140,5 @@ func (a *applier) wasRolledBack(r state.Reader, c loadedCommit) bool {
 	if !ok || !rev.Status.RolledBack {
 		return false
 	}
-	status := a.status(r)
-	return status.Repo == a.repo && status.Path == a.Path
+	return a.status(r).Repo == a.repo && tables.StatusOf(r, "").Path == a.Path
 }

@@ -38,7 +38,7 @@ func (c Config) For(pin object.Pin) Config {
 	sub.submodule, sub.parent = pin.Name(), &own
 	sub.Repo, sub.Branch = pin.Repo, pin.Branch
 	sub.CacheDir = filepath.Join(own.CacheDir+followedCacheSuffix, cacheName(pin))
-	sub.OnInSync, sub.keep = nil, nil
+	sub.OnInSync, sub.ClusterKeys, sub.keep = nil, nil, nil
 	from, _ := parseLocation(own.Repo) // the server does not start with an invalid location
 	to, _ := parseLocation(pin.Repo)   // opening the repository reports that
 	if from.kind == to.kind && from.scheme == to.scheme && from.host == to.host {

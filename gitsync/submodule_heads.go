@@ -70,7 +70,7 @@ func (t *Trees) ofCommit(ctx context.Context, c *loadedCommit) (load.Tree, error
 		return t.Of(ctx, &c.spec, c.objects)
 	}
 	declared, err := t.config.readSubmodules(ctx, t.view, c.commit)
-	c.spec.Pins, c.problems = declared.Pins, declared.Problems
+	c.baseBranch, c.spec.Pins, c.problems = c.branch, declared.Pins, declared.Problems
 	if err != nil || len(c.problems) > 0 {
 		return nil, err
 	}

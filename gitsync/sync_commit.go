@@ -51,12 +51,8 @@ func (f *follower) storeCommit(ctx context.Context, c loadedCommit, since time.T
 	if err != nil {
 		return err
 	}
-	view := f.store.View()
-	f.rejectedBy, f.synced = c.rejectedBy, otherRepositories{f.status(view).Revision, c.taken}
+	f.rejectedBy, f.synced = c.rejectedBy, otherRepositories{f.status(f.store.View()).Revision, c.taken}
 	f.applier.reportResult(c, result, since)
 	f.applier.queueEffect(result.effect)
-	if f.submodule == "" && f.isActiveCommit(view, c.head) {
-		f.removeUnusedCaches(view)
-	}
 	return nil
 }

@@ -49,13 +49,7 @@ func (t *Trees) Close() {
 
 // Next returns what a revision would consist of if the Config's repository moved to a commit, and no other did.
 func (t *Trees) Next(commit plumbing.Hash) *object.RevisionSpec {
-	active, submodule := &tables.LatestRevision(t.view).Spec, t.config.submodule
-	next := &object.RevisionSpec{Commit: commit.String(), Submodule: submodule}
-	next.Pins = submodules.Move(active.Pins, submodule, next.Commit)
-	if submodule != "" {
-		next.Base = active.BaseCommit()
-	}
-	return next
+	return tables.LatestRevision(t.view).Spec.Moved(t.config.submodule, commit.String())
 }
 
 // Of returns the files of a revision, with its followed submodules. objects are those of the Config's repository, or

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/cluster/wal"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
@@ -36,7 +37,8 @@ type Restore struct {
 	// NewerOneOffs run again after the restore, although they are newer than its data.
 	NewerOneOffs []object.OneOffService `json:"newerOneOffs,omitempty"`
 
-	notes []string
+	notes   []string
+	project string
 	// submodule is the volume's project if the working tree is its followed repository, or else "".
 	submodule string
 }
@@ -110,9 +112,9 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 	if err != nil {
 		return nil, err
 	}
-	r := &Restore{Volume: listed[i].name(), Backup: listed[i]}
-	if project := backups[0].Namespace; slices.Contains(worktree.SubmodulesOf(".", &cluster.Status), project) {
-		r.submodule = project
+	r := &Restore{Volume: listed[i].name(), Backup: listed[i], project: backups[0].Namespace}
+	if slices.Contains(worktree.SubmodulesOf(".", &cluster.Status), r.project) {
+		r.submodule = r.project
 	}
 	scope := trailer.ForRepository(&cluster, r.submodule)
 	r.Line = scope.Line(trailer.RestoreVolume, r.Volume+"@"+r.rollForward(when, backups[0]))
@@ -196,7 +198,7 @@ func usersOf(ctx context.Context, c *client.Client, namespace, claim string) (na
 	users := lookup.PodsUsingClaim(namespace, claim, pods)
 	for _, pod := range pods {
 		if slices.Contains(users, pod.Name) {
-			names = append(names, cmp.Or(pod.Labels[object.ComposeServiceLabel], pod.Name))
+			names = append(names, composeview.UserOf(pod))
 		}
 	}
 	return slices.Compact(names)
@@ -228,7 +230,7 @@ func printRestores(w io.Writer, restores []*Restore, status *object.ClusterStatu
 func whereToCommit(restores []*Restore, status *object.ClusterStatus) (string, error) {
 	inCluster := " this command in a clone of " + output.OneLine(status.Repo)
 	own := restores[0].submodule
-	isForeign := func(r *Restore) bool { return r.submodule == "" || r.submodule != own }
+	isForeign := func(r *Restore) bool { return r.project != own }
 	switch {
 	case len(status.Followed) == 0:
 		return "", nil
@@ -247,14 +249,14 @@ func whereToCommit(restores []*Restore, status *object.ClusterStatus) (string, e
 func printReverts(w io.Writer, restores []*Restore, status *object.ClusterStatus) {
 	var printed []string
 	for _, r := range restores {
-		project, _, _ := strings.Cut(r.Backup.Claim, "/")
-		if len(r.NewerOneOffs) == 0 || slices.Contains(printed, project) {
+		if len(r.NewerOneOffs) == 0 || slices.Contains(printed, r.project) {
 			continue
 		}
-		printed = append(printed, project)
+		printed = append(printed, r.project)
 		where, revert := "", "git revert --no-commit COMMIT"
-		if r.submodule == "" && slices.Contains(status.Submodules(), project) {
-			where, revert = ", in a clone of "+output.OneLine(project), "git revert COMMIT && git push && mainstay wait"
+		if r.submodule != r.project && slices.Contains(status.Submodules(), r.project) {
+			where = ", in a clone of " + output.OneLine(r.project)
+			revert = "git revert COMMIT && git push && mainstay wait"
 		}
 		const format = "If a migration has damaged the data, it would do so again. So first revert its commit%s:\n\n" +
 			"  %s\n\n"

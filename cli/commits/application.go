@@ -75,5 +75,5 @@ func (f ApplicationFinder) askCluster(ctx context.Context) (running Running, err
 // InCluster returns the cluster's files with those of the clone, and prepares a loader for them.
 func (a *Application) InCluster(ctx context.Context, loader *load.Loader) (load.Tree, error) {
 	loader.OwnURLs, loader.LocalBranch = []string{a.Status.Repo}, a.Status.Branch
-	return a.Tree(ctx, a.Name, a.Own)
+	return a.With(ctx, a.Name, a.Own)
 }

@@ -53,9 +53,8 @@ type Reader struct {
 	Namespace string
 	fetcher   *fetch.User
 	loader    load.Loader
-	running   Running   // empty unless the cluster was asked for it
-	submodule string    // the followed submodule that Repo is a clone of, or ""
-	base      load.Tree // the running files of the cluster's repository, if Repo is a followed one
+	running   Running // empty unless the cluster was asked for it
+	submodule string  // the followed submodule that Repo is a clone of, or ""
 }
 
 // NewReader returns a Reader for the manifests in a directory of repo.
@@ -122,10 +121,9 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err != nil {
 		return "", err
 	}
-	r.running = Running{&cluster.Status, revision.Spec, ".", r.fetcher}
-	if err := r.use(ctx, r.Repo, cmp.Or(worktree.SubmodulesOf(".", &cluster.Status)...)); err != nil {
-		return "", err
-	}
+	r.running = Running{Status: &cluster.Status, Spec: revision.Spec, Dir: ".", Fetcher: r.fetcher}
+	r.use(r.Repo, cmp.Or(worktree.SubmodulesOf(".", &cluster.Status)...))
+	r.dir = worktree.CleanDir(cmp.Or(dir, r.dir))
 	active := revision.Spec.CommitOf(r.submodule)
 	if ref == "" && active == object.NoCommit {
 		return "", fmt.Errorf("the cluster runs no commit of %s: see `mainstay status`", r.submodule)
@@ -163,7 +161,10 @@ func CommitError(hash plumbing.Hash, err error) error {
 // Load returns the objects that a commit declares. A commit with problems declares no objects, because a cluster would
 // reject it. Policies do not count, since they may be newer than the commit.
 func (r *Reader) Load(ctx context.Context, c *gitobject.Commit) (load.Set, []object.Problem, error) {
-	tree, err := r.treeOf(c)
+	tree, err := load.Git(r.Repo.Storer, c.Hash, r.dir)
+	if err == nil && len(r.running.Spec.Pins) > 0 {
+		tree, err = r.running.With(ctx, r.submodule, tree)
+	}
 	if err != nil {
 		return load.Set{}, nil, err
 	}

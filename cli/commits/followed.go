@@ -50,10 +50,12 @@ type Running struct {
 	Spec    object.RevisionSpec // of the active revision
 	Dir     string              // in a clone of any of the repositories
 	Fetcher *fetch.User
+
+	base load.Tree // the files of the cluster's repository, once With has needed them
 }
 
-// Mount is a remote.Mounts.
-func (r Running) Mount(ctx context.Context, submodule string) (load.Tree, error) {
+// mount is a remote.Mounts.
+func (r Running) mount(ctx context.Context, submodule string) (load.Tree, error) {
 	pin := r.Spec.Pin(path.Base(submodule))
 	switch pin.Commit {
 	case "":
@@ -64,24 +66,30 @@ func (r Running) Mount(ctx context.Context, submodule string) (load.Tree, error)
 	return r.open(ctx, pin, "")
 }
 
-// Tree returns all files. own takes the place of a submodule, unless that is "".
-func (r Running) Tree(ctx context.Context, submodule string, own load.Tree) (load.Tree, error) {
-	base, err := r.open(ctx, r.pin(""), r.Status.Path)
+// With returns all files. own takes the place of one repository.
+func (r *Running) With(ctx context.Context, submodule string, own load.Tree) (_ load.Tree, err error) {
+	if submodule == "" {
+		return remote.WithMounts(own, r.mount), nil
+	}
+	if r.base == nil {
+		r.base, err = r.open(ctx, r.pin(""), r.Status.Path)
+	}
 	if err != nil {
 		const text = "read the cluster's repository, which has this application's settings: %w\n" +
 			"Use an account that can read it, or run this command in the submodule's directory of an up-to-date clone"
 		return nil, fmt.Errorf(text, err)
 	}
-	return r.Replace(base, submodule, own), nil
+	whole, _ := own.Whole()
+	return r.Replace(r.base, submodule, whole), nil
 }
 
-// Replace returns a result of Tree with other files for the submodule.
+// Replace returns a result of With with other files for the submodule.
 func (r Running) Replace(tree load.Tree, submodule string, own load.Tree) load.Tree {
 	return remote.WithMounts(tree, func(ctx context.Context, name string) (load.Tree, error) {
 		if path.Base(name) == submodule {
 			return own, nil
 		}
-		return r.Mount(ctx, name)
+		return r.mount(ctx, name)
 	})
 }
 
@@ -136,34 +144,13 @@ func (r Running) addressOf(repo string) string {
 }
 
 // use makes the Reader read the commits of a followed submodule, or for "" those of the cluster's repository.
-func (r *Reader) use(ctx context.Context, clone *git.Repository, submodule string) (err error) {
-	r.Repo, r.submodule = clone, submodule
-	if submodule != "" {
-		r.loader.OwnURLs, r.loader.LocalBranch = []string{r.running.Status.Repo}, r.running.Status.Branch
-		r.base, err = r.running.Tree(ctx, "", nil)
-	}
-	return err
+func (r *Reader) use(clone *git.Repository, submodule string) {
+	status := r.running.Status
+	r.Repo, r.submodule, r.dir = clone, submodule, worktree.CleanDir(status.Of(submodule).Path)
+	r.loader.OwnURLs, r.loader.LocalBranch = append(r.loader.OwnURLs, status.Repo), status.Branch
 }
 
-func (r *Reader) workingProject() string {
-	if r.submodule != "" {
-		return r.submodule
-	}
-	return lookup.WorkingProject()
-}
-
-// treeOf returns the files of a commit, with the running files of the cluster's other repositories.
-func (r *Reader) treeOf(c *gitobject.Commit) (load.Tree, error) {
-	if r.submodule != "" {
-		own, err := load.Git(r.Repo.Storer, c.Hash, "")
-		return r.running.Replace(r.base, r.submodule, own), err
-	}
-	tree, err := load.Git(r.Repo.Storer, c.Hash, r.dir)
-	if err != nil || r.running.Status == nil {
-		return tree, err
-	}
-	return remote.WithMounts(tree, r.running.Mount), nil
-}
+func (r *Reader) workingProject() string { return cmp.Or(r.submodule, lookup.WorkingProject()) }
 
 // moveToOwner turns to the running commit of the repository that declares an object, if that is not the Reader's.
 // isChosen means that the user has named the commit.
@@ -174,22 +161,18 @@ func (r *Reader) moveToOwner(
 		return commit, nil
 	}
 	declared, _ := r.Objects(ctx, commit) // the command reports an invalid commit, or skips it
-	o, owner := FindObject(declared, ref), ""
-	if o != nil && o.Application.IsFollowed() {
-		owner = path.Base(o.Application.Submodule)
-	}
-	if o == nil || owner == r.submodule {
+	o := FindObject(declared, ref)
+	if o == nil || o.Application.Repository() == r.submodule {
 		return commit, nil
 	}
+	owner := o.Application.Repository()
 	pin := r.running.pin(owner)
 	clone := r.running.cloneWith(pin)
 	if clone == nil || isChosen {
 		const text = "%s is declared in another repository: run this command in an up-to-date clone of %s"
 		return nil, fmt.Errorf(text, ref.Text(), output.OneLine(pin.Repo))
 	}
-	if err := r.use(ctx, clone, owner); err != nil {
-		return nil, err
-	}
+	r.use(clone, owner)
 	return r.Commit(pin.Commit)
 }
 

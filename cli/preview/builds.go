@@ -21,7 +21,7 @@ func changedBuildFiles(
 	if err != nil {
 		return nil
 	}
-	tree, err := in.treeOf(ctx, target, active.Spec.CommitOf(target.submodule), target.cluster.Status.Path)
+	tree, err := in.treeOf(ctx, target, active.Spec.CommitOf(target.submodule), target.status().Path)
 	if err != nil {
 		return nil
 	}

@@ -12,14 +12,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
-	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 // readInput reads the tree to plan, and adds what the cluster runs of its other repositories. It sets t.submodule.
 func (o *planOptions) readInput(
 	ctx context.Context, arg string, readTree treeReader, t *planTarget,
 ) (in planInput, err error) {
-	clone, dir := ".", worktree.CleanDir(cmp.Or(o.Path, t.cluster.Status.Path))
+	clone := "."
 	if worktree.IsDirectory(arg) {
 		clone = arg
 		worktree.UseLoginOf(o.Fetcher, clone)
@@ -27,9 +26,7 @@ func (o *planOptions) readInput(
 	if t.submodule, err = commits.ChooseSubmodule(clone, o.submodule, &t.cluster.Status); err != nil {
 		return in, err
 	}
-	if t.submodule != "" {
-		dir = ""
-	}
+	dir := worktree.CleanDir(cmp.Or(o.Path, t.status().Path))
 	in, err = readTree(dir)
 	in.fetcher = o.Fetcher
 	if err != nil {
@@ -53,31 +50,27 @@ func (in planInput) running(t *planTarget) commits.Running {
 // withOtherRepositories completes a tree of the planned repository.
 func (in planInput) withOtherRepositories(ctx context.Context, t *planTarget, tree load.Tree) (load.Tree, error) {
 	running := in.running(t)
-	switch {
-	case len(running.Spec.Pins) == 0:
+	if len(running.Spec.Pins) == 0 {
 		return tree, nil
-	case t.submodule != "":
-		whole, _ := tree.Whole()
-		return running.Tree(ctx, t.submodule, whole)
 	}
-	declared, err := submodules.Read(ctx, tree)
+	declared, err := submodules.Read(ctx, tree) // a followed repository declares none
+	if err != nil {
+		return nil, err
+	}
 	for _, pin := range declared.Pins {
 		before, status := running.Spec.Pin(pin.Name()), t.cluster.Status.Of(pin.Name())
 		name := object.RevisionName(pin.Name(), status.Head)
 		head := t.revision(func(r *object.Revision) bool { return r.Name == name })
 		hasOtherBranch := !slices.Contains([]string{"", ".", before.Branch}, pin.Branch)
 		if hasOtherBranch || submodules.MovesToRefused(before, pin, head) {
-			running.Spec.Pins = submodules.Move(running.Spec.Pins, pin.Name(), pin.Gitlink)
+			running.Spec.Pins = running.Spec.Moved(pin.Name(), pin.Gitlink).Pins
 		}
 	}
-	return remote.WithMounts(tree, running.Mount), err
+	return running.With(ctx, t.submodule, tree)
 }
 
 // treeOf returns the files that the cluster would have with a commit of the planned repository.
 func (in planInput) treeOf(ctx context.Context, t *planTarget, commit, dir string) (load.Tree, error) {
-	if t.submodule != "" {
-		dir = ""
-	}
 	tree, err := load.Git(in.repo.Storer, plumbing.NewHash(commit), dir)
 	if err != nil {
 		return nil, err

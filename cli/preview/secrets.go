@@ -78,7 +78,7 @@ func activeObjects(ctx context.Context, in planInput, target *planTarget) []load
 		}
 		in.repo = repo
 		commit := active.Spec.CommitOf(target.submodule)
-		if objects := in.objectsOf(ctx, target, commit, target.cluster.Status.Path); objects != nil {
+		if objects := in.objectsOf(ctx, target, commit, target.status().Path); objects != nil {
 			return objects
 		}
 	}

@@ -125,12 +125,12 @@ func (o *options) askCluster(ctx context.Context, local clone) (string, error) {
 func newerFollowed(revisions []*object.Revision, status *object.ClusterStatus) *object.Revision {
 	var newest, broken *object.Revision
 	for _, r := range revisions {
-		isGood := r.Status.Phase == object.RevisionConverged
+		isOwn, isGood := r.Spec.Submodule == "", r.Status.Phase == object.RevisionConverged
 		switch {
 		case r.Spec.Commit != status.Of(r.Spec.Submodule).Head:
-		case r.Spec.Submodule == "" && r.Status.Phase == object.RevisionActive, r.Spec.Submodule == "" && isGood:
+		case isOwn && (isGood || r.Status.Phase == object.RevisionActive):
 			return cmp.Or(broken, newest)
-		case r.Spec.Submodule == "":
+		case isOwn:
 			return nil
 		case isGood:
 			newest = cmp.Or(newest, r)

@@ -220,7 +220,7 @@ func (s *Status) addCommits(revisions []*object.Revision, cluster *object.Cluste
 			s.Repository.Moved = movedInputs(cluster.MovedBranches, r.Spec.Inputs)
 		}
 		switch {
-		case r.Spec.Commit != s.Repository.Head, r.Spec.Submodule != "":
+		case r.Name != object.RevisionName("", s.Repository.Head):
 		case r.Status.Phase == object.RevisionActive, r.Status.Phase == object.RevisionFailed && !r.Status.RolledBack:
 			s.unfinished = &commit
 		case r.Status.Phase == object.RevisionRejected:
@@ -303,7 +303,7 @@ func rollbackReason(s Status) string {
 	if s.RolledBack.RepeatsFailure() {
 		text = "head commit " + display.ShortCommit(s.RolledBack.Commit) + " keeps a change that was rolled back"
 	}
-	if s.Revision != nil && s.Revision.Submodule == "" && s.Revision.Phase == object.RevisionFailed {
+	if s.Revision != nil && s.Revision.Name == s.RolledBack.Fallback && s.Revision.Phase == object.RevisionFailed {
 		text += ", but the previous commit " + display.ShortCommit(s.Revision.Commit) + " also failed"
 	}
 	return text

@@ -22,14 +22,6 @@ func (w *waiter) revisionsOf(submodule string) iter.Seq[*object.Revision] {
 	return slices.Values(timeline.Of(submodule, slices.Collect(maps.Values(w.revisions))))
 }
 
-// deployedDir returns the part of the commit's repository that the cluster reads.
-func (w *waiter) deployedDir() string {
-	if w.submodule != "" {
-		return ""
-	}
-	return w.cluster.Status.Path
-}
-
 // findRepository sets w.submodule, as soon as the clone or the cluster shows that the commit is of a followed one.
 func (w *waiter) findRepository() (err error) {
 	status := &w.cluster.Status
@@ -64,7 +56,7 @@ func isLocalHead(hash string) bool {
 
 // isStandIn reports whether a submodule's commit came with one of the cluster's repository, whose message r has.
 func isStandIn(r *object.Revision) bool {
-	return r.Spec.Submodule != "" && r.Name != object.RevisionName(r.Spec.Submodule, r.Spec.Commit)
+	return r.Name != object.RevisionName(r.Spec.Submodule, r.Spec.Commit)
 }
 
 // titleOf returns a commit's submodule, its hash, and its subject if that is known.

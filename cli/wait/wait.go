@@ -121,7 +121,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		report, err = w.awaitVerdict(unlimited, c)
 	}
 	w.progress.Clear()
-	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.deployedDir()) {
+	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.status().Path) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Your uncommitted changes are not deployed: see `git status`.")
 	}
 	switch {

@@ -112,8 +112,8 @@ func Awaited(r state.Reader, namespace string) (waits []Wait) {
 
 // ActiveCommit returns the hash of the commit that a namespace's objects come from, or "".
 func ActiveCommit(r state.Reader, namespace string) string {
-	if preview := tables.PreviewIn(r, namespace); preview != nil && preview.Deployed != nil {
-		return preview.Deployed.Commit
+	if commit := tables.StatusOf(r, "").NamespaceSettings()[namespace].Commit; commit != "" {
+		return commit
 	}
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
 	if ok && !active.Spec.Pin(namespace).IsMissing() {

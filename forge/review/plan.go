@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -122,9 +123,7 @@ func (r *reviewer) reviewMerge(
 	}
 	if active, ok := state.Get[*object.Revision](r.store.View(), state.Key{Name: t.revision}); ok {
 		out.links.active = readSnapshot(merged.Objects, plumbing.NewHash(active.Spec.CommitOf(t.submodule)))
-		if t.submodule != "" {
-			out.links.prefix = active.Spec.Pin(t.submodule).Path + "/"
-		}
+		out.links.prefix = strings.TrimPrefix(active.Spec.Pin(t.submodule).Path+"/", "/")
 	}
 	out.baseTree, out.mergedTree = out.links.base.treeHash(), out.links.merged.treeHash()
 	if t.isMergeGroup() {

@@ -28,7 +28,7 @@ type Lister func(ctx context.Context, commit string, names []string) ([]Check, e
 type Repository struct {
 	Own       string // the location of the cluster's
 	Submodule string // "" for the cluster's
-	Followed  string // the location of the submodule's
+	Location  string // of this repository; "" means Own
 }
 
 // Opener returns the Lister for a repository, or says why its checks cannot be read. It does not use the network.

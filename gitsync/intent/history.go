@@ -60,6 +60,10 @@ func (r *reader) readReverts(active *object.Revision) {
 		r.RevertsActive = len(plan.DeletedVolumes(r.Message)) == 0
 		r.Reverted = append(r.Reverted, active.Spec.Commit)
 	}
+	if !CountsIn(r.target.Submodule, trailer.Mention{Key: trailer.KeepVolume}) {
+		r.Reverted = nil // a revert cancels deletions, too
+		return
+	}
 	for _, message := range r.messagesSince(plumbing.NewHash(active.Spec.Commit)) {
 		for _, match := range revertLine.FindAllStringSubmatch(message, -1) {
 			r.Reverted = append(r.Reverted, match[1])

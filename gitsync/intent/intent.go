@@ -82,9 +82,6 @@ func Read(c Commit, t Target) Reading {
 	if active != nil && active.Spec.Commit != c.Hash.String() {
 		r.readReverts(active)
 	}
-	if t.Submodule != "" {
-		r.Reverted, r.Keeps = nil, nil // they may name the data of others
-	}
 	return r.Reading
 }
 

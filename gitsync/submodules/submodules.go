@@ -94,17 +94,6 @@ func MovesToRefused(running, declared object.Pin, head *object.Revision) bool {
 	return head.IsRejectedOrHeld() && !slices.ContainsFunc(head.Status.Problems, isFinal)
 }
 
-// Move returns pins with another commit of one submodule.
-func Move(pins []object.Pin, submodule, commit string) []object.Pin {
-	pins = slices.Clone(pins)
-	for i := range pins {
-		if pins[i].Name() == submodule {
-			pins[i].Commit = commit
-		}
-	}
-	return pins
-}
-
 // Restore returns the running pins, except that the projects in a scope have their earlier pins, or none.
 func Restore(running, earlier []object.Pin, scope object.Scope) (pins []object.Pin) {
 	before, now := object.RevisionSpec{Pins: earlier}, object.RevisionSpec{Pins: running}

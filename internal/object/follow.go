@@ -3,6 +3,7 @@ package object
 import (
 	"cmp"
 	"path"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -60,6 +61,17 @@ func (s *RevisionSpec) MissingProjects() (names []string) {
 	return names
 }
 
+// Moved returns the commits that run if one repository moves to a commit, and no other does.
+func (s *RevisionSpec) Moved(submodule, commit string) *RevisionSpec {
+	next := &RevisionSpec{Submodule: submodule, Commit: commit, Pins: slices.Clone(s.Pins)}
+	for i := range next.Pins {
+		if next.Pins[i].Name() == submodule {
+			next.Base, next.Pins[i].Commit = s.BaseCommit(), commit
+		}
+	}
+	return next
+}
+
 // BaseCommit returns the revision's commit of the cluster's repository.
 func (s *RevisionSpec) BaseCommit() string { return cmp.Or(s.Base, s.Commit) }
 
@@ -106,7 +118,7 @@ func (s *ClusterStatus) Of(submodule string) *ClusterStatus {
 	view := *s
 	if submodule != "" {
 		f := s.followed(submodule)
-		view.Repo, view.Branch = f.Repo, f.Branch
+		view.Repo, view.Branch, view.Path = f.Repo, f.Branch, "" // a followed repository is deployed whole
 		view.Head, view.Verified = f.Head, f.Verified
 		view.Error, view.ErrorAt = f.Error, f.ErrorAt
 		view.Waiting, view.Queue = f.Waiting, f.Queue

@@ -1,6 +1,8 @@
 package object
 
 import (
+	"cmp"
+
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -23,6 +25,8 @@ type NamespaceSettings struct {
 	Certificate string
 	// LimitsField is the field of the Cluster that limits its memory and its volumes.
 	LimitsField string
+	// Commit is the one that a temporary namespace runs, or "". SettingsOf does not know it.
+	Commit string
 }
 
 // SettingsOf returns the settings of an object's namespace. They follow from a label of the object, because nodes keep
@@ -42,7 +46,9 @@ func (s *ClusterStatus) NamespaceSettings() map[string]NamespaceSettings {
 	all := map[string]NamespaceSettings{}
 	for _, p := range s.Previews {
 		if p.Instance != "" {
-			all[p.Namespace] = previewSettings()
+			settings := previewSettings()
+			settings.Commit = cmp.Or(p.Deployed, &DeployedPreview{}).Commit
+			all[p.Namespace] = settings
 		}
 	}
 	return all

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,11 +94,7 @@ func (b *buildInputs) Context(ctx context.Context, d decode.Located) (buildconte
 }
 
 func (b *buildInputs) mayRead(d decode.Located, dir string) bool {
-	owner := submoduleOf(b.scope, dir)
-	if d.Application.IsFollowed() {
-		return owner == d.Application.Submodule
-	}
-	return owner == ""
+	return submoduleOf(b.scope, dir) == cmp.Or(d.Application, &source.Application{}).Submodule
 }
 
 // submoduleOf returns the followed submodule that has the context of a build, or "".

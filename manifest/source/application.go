@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -68,6 +69,14 @@ func (a *Application) IsProject() bool { return a != nil && a.Kind == object.Com
 
 // IsFollowed reports whether the application is the project of a submodule in spec.follow. a may be nil.
 func (a *Application) IsFollowed() bool { return a != nil && a.Submodule != "" }
+
+// Repository returns the name of the application's followed submodule, or "". a may be nil.
+func (a *Application) Repository() string {
+	if a == nil {
+		return ""
+	}
+	return a.Submodule[strings.LastIndex(a.Submodule, "/")+1:]
+}
 
 // Protection returns when a deletion of the application's objects needs confirmation. a may be nil.
 func (a *Application) Protection() object.Protection {

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -46,10 +47,7 @@ func (w *watcher) survey(r state.Reader, checks *health.Checks) *Report {
 func commitItem(r state.Reader) Item {
 	item := Item{Name: "repository"}
 	cluster := tables.Cluster(r)
-	for revision := range state.List[*object.Revision](r, "") {
-		if revision.Spec.Submodule != "" {
-			continue
-		}
+	for _, revision := range timeline.Of("", slices.Collect(state.List[*object.Revision](r, ""))) {
 		commit := fmt.Sprintf("commit %s of cluster %s", revision.Name, cluster.Name)
 		if !revision.IsRejectedOrHeld() {
 			for _, pin := range tables.LatestRevision(r).Spec.Pins {

@@ -10,14 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// PreviewIn returns the preview that owns a namespace, or nil.
-func PreviewIn(r state.Reader, namespace string) *object.Preview {
-	if cluster := Cluster(r); cluster != nil {
-		return cluster.Status.PreviewIn(namespace)
-	}
-	return nil
-}
-
 // TemporaryNamespaces returns the namespaces that no Revision declares.
 func TemporaryNamespaces(r state.Reader) sets.Set[string] {
 	return namespacesWith(r, func(s object.NamespaceSettings) bool { return s.Temporary })

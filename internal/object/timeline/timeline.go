@@ -38,9 +38,6 @@ func Of(submodule string, revisions []*object.Revision) (own []*object.Revision)
 			own, isKnown[r.Spec.Commit] = append(own, r), true
 		}
 	}
-	if submodule == "" {
-		return own
-	}
 	revisions = slices.Clone(revisions)
 	SortNewestFirst(revisions)
 	for _, r := range slices.Backward(revisions) {

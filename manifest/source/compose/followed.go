@@ -106,11 +106,9 @@ func (p *Project) whyForeign(r convert.Resource, projects []*Project) string {
 func whyOmitted(scope *source.Scope, app *source.Application) *object.Problem {
 	var why string
 	switch {
-	case !app.IsFollowed():
-		return nil
 	case scope.Remotes.IsMissing(app.Submodule):
 		why = "the cluster has had no usable commit of its repository"
-	case slices.Contains(scope.Omitted, path.Base(app.Submodule)):
+	case slices.Contains(scope.Omitted, app.Repository()):
 		why = "it cannot be deployed with the cluster's present settings"
 	default:
 		return nil
