@@ -12,6 +12,9 @@ import (
 )
 
 // hungryDeployment holds 40 MB in a container that may have 24Mi. It is Ready only while it has them.
+//
+// With cgroup v1, containerd learns of an OOM kill only between the container's start and its exit. So the container
+// allocates once the first probe has run, and only its subshell is killed.
 func hungryDeployment(name, mode string) string {
 	return fmt.Sprintf(`apiVersion: apps/v1
 kind: Deployment
@@ -24,8 +27,18 @@ spec:
       containers:
       - name: app
         image: busybox:1
-        command: [sh, -c, 'data=$(head -c 40000000 /dev/zero | tr "\0" x); touch /full; while sleep 999; do :; done']
-        readinessProbe: {exec: {command: [test, -e, /full]}, periodSeconds: 1, timeoutSeconds: 10}
+        command:
+        - sh
+        - -c
+        - |
+          until [ -e /probed ]; do sleep 0.1; done
+          (data=$(head -c 40000000 /dev/zero | tr "\0" x); touch /full; while sleep 999; do :; done)
+          sleep 1
+          exit 137
+        readinessProbe:
+          exec: {command: [sh, -c, 'touch /probed; test -e /full']}
+          periodSeconds: 1
+          timeoutSeconds: 10
         resources: {requests: {memory: 16Mi}, limits: {memory: 24Mi}}
 ---
 apiVersion: autoscaling.k8s.io/v1
