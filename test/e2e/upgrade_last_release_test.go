@@ -5,6 +5,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -167,4 +168,56 @@ func TestP17PublicPreviewWithDataLosesOnlyItsAddress(t *testing.T) {
 	if got := c.mainstay(t, "exec", "blog-pr-7/app", "--", "cat", "/tmp/rows"); got != "1\n" {
 		t.Errorf("the preview's volume has %q", got)
 	}
+}
+
+func TestP17FollowedRepositoryAndPreviewAreUpgradedWithoutARestart(t *testing.T) {
+	t.Parallel()
+	old := newCluster(t, map[string]string{"preview.env": "PREVIEW_PASSWORD=\n"})
+	current := old.bin
+	old.bin = releaseBinary(t, lastRelease)
+	c := startPreviews(t, old)
+	app := &cluster{repo: filepath.Join(c.host.Dir, "app")}
+	app.initRepository(t, map[string]string{
+		"compose.yaml": "services: {web: {build: ., command: [orders], restart: always}}",
+		"Dockerfile":   "FROM orders:1\nCOPY release /\n",
+		"release":      "1",
+	})
+	c.git(t, "clone", "-q", app.repo)
+	c.converge(t, c.commit(t, "follow the application", map[string]string{
+		"mainstay.yaml": c.git(t, "show", "HEAD:mainstay.yaml") + "\n  follow: [app]\n",
+		".gitmodules":   "[submodule \"app\"]\npath = app\nurl = ../app\n",
+	}))
+	deploy := func(release string) {
+		t.Helper()
+		commit := app.commit(t, "release "+release, map[string]string{"release": release})
+		c.callWebhook(t)
+		c.mainstay(t, "wait", "--commit", commit, "--timeout", "3m")
+		if got := c.mainstay(t, "exec", "app/web", "--", "cat", "/release"); got != release {
+			t.Errorf("the followed repository runs the release %q, want %s", got, release)
+		}
+	}
+	deploy("2")
+	c.open(t, 7, 1)
+	awaitReleaseAt(t, c.router, previewURL("", 7), 1)
+	eventually(t, "the replaced Pod is gone", func() error {
+		if pods := c.pods(t, "-n", "app"); len(pods) != 1 {
+			return fmt.Errorf("the Pods are %v", pods)
+		}
+		return nil
+	})
+	before := c.containers(t)
+	// A new version replaces the router, which hands over its connections.
+	maps.DeleteFunc(before, func(name string, _ container) bool { return strings.HasPrefix(name, "ms_router_") })
+
+	c.stop(t)
+	c.bin = current
+	c.up(t)
+	c.converge(t, c.commit(t, "nothing", nil))
+	// The server has handled the first preview by the time that it reports a second one.
+	c.open(t, 8, 1)
+	checkUntouched(t, before, c.containers(t))
+
+	deploy("3")
+	c.propose(t, 7, 2)
+	awaitReleaseAt(t, c.router, previewURL("", 7), 2)
 }
