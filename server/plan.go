@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/exposure"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -35,7 +37,7 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	view := s.store.View()
 	inputs := s.cfg.Git.ProposalInputs(view, gitsync.Anyone, s.cfg.minimum.Network())
 	next := gitsync.Next{Tree: remote.WithFetcher(uploadedTree(req, dir), inputs), Accepted: req.AcceptUpgrade}
-	next.Contexts = req.Contexts
+	next.Contexts, next.Omitted = req.Contexts, stillMissing(view, req)
 	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader(), next, view)
 	if err != nil {
 		return nil, err
@@ -54,6 +56,18 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	// A client cannot compute the notes of the server's policies.
 	report.Notes = slices.Concat(report.Notes, notes, gitsync.Violations(set.Notes))
 	return report, err
+}
+
+// stillMissing returns the missing projects of which a request has no file.
+func stillMissing(view state.Reader, req apiserver.PlanRequest) []string {
+	running, names := &tables.LatestRevision(view).Spec, slices.Collect(maps.Keys(req.Sources))
+	for name := range req.Files {
+		names = append(names, path.Join(req.Below, name))
+	}
+	return slices.DeleteFunc(running.MissingProjects(), func(project string) bool {
+		dir := running.Pin(project).Path + "/"
+		return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, dir) })
+	})
 }
 
 // uploadedTree returns the file tree of a request. Paths in reported problems start with prefix.

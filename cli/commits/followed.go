@@ -169,7 +169,8 @@ func (r *Reader) moveToOwner(
 	pin := r.running.pin(owner)
 	clone := r.running.cloneWith(pin)
 	if clone == nil || isChosen {
-		const text = "%s is declared in another repository: run this command in an up-to-date clone of %s"
+		const text = "%s is declared in another repository: run this command in an up-to-date clone of %s. " +
+			"In a submodule's parent, `git submodule update --init --remote` gets one"
 		return nil, fmt.Errorf(text, ref.Text(), output.OneLine(pin.Repo))
 	}
 	r.use(clone, owner)

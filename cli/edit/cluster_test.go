@@ -15,12 +15,14 @@ func TestAddToClusterKeepsAllOtherBytes(t *testing.T) {
 	}{
 		"no spec":       {item, "", "spec:\n  # Why.\n  skip:\n    - {kind: A} # not ours\n"},
 		"an empty list": {item, "spec:\n  skip:\n", "spec:\n  skip:\n    - {kind: A} # not ours\n"},
-		"a list":        {item, "spec:\n skip:\n - b\n\n x: y\n", "spec:\n skip:\n - b\n - {kind: A} # not ours\n\n x: y\n"},
-		"a flow list":   {item, "spec: {skip: []}\n", "spec: {skip: [\n    # not ours\n    {kind: A}]}\n"},
-		"the item":      {item, "spec:\n  skip:\n  - kind: A\n", "spec:\n  skip:\n  - kind: A\n"},
-		"no field":      {block, "spec:\n  x: y\n", "spec:\n  x: y\n  backups:\n    paths:\n      - a\n    keep: 3\n"},
-		"an empty one":  {block, "spec: {backups: {}}\n", "spec: {backups: {paths: [a], keep: 3}}\n"},
-		"the field":     {block, "spec: {backups: {keep: 1}}\n", "spec: {backups: {keep: 1}}\n"},
+		"a list": {
+			item, "spec:\n skip:\n - b\n\n x: y\n", "spec:\n skip:\n - b\n - {kind: A} # not ours\n\n x: y\n",
+		},
+		"a flow list":  {item, "spec: {skip: []}\n", "spec: {skip: [\n    # not ours\n    {kind: A}]}\n"},
+		"the item":     {item, "spec:\n  skip:\n  - kind: A\n", "spec:\n  skip:\n  - kind: A\n"},
+		"no field":     {block, "spec:\n  x: y\n", "spec:\n  x: y\n  backups:\n    paths:\n      - a\n    keep: 3\n"},
+		"an empty one": {block, "spec: {backups: {}}\n", "spec: {backups: {paths: [a], keep: 3}}\n"},
+		"the field":    {block, "spec: {backups: {keep: 1}}\n", "spec: {backups: {keep: 1}}\n"},
 	} {
 		got, err := tc.value.AddTo([]byte(head+tc.given), map[string]string{"skip": "Why."})
 		if err != nil || string(got) != head+tc.want {

@@ -184,7 +184,7 @@ var errRejected = errors.New("the cluster would reject this commit")
 
 // errNotPlanned is the error of a plan that lacks an input, which the cluster may well have.
 var errNotPlanned = errors.New("this commit cannot be planned here, because an input is unavailable: " +
-	"log in to its host, or run `mainstay lock`")
+	"check that its host responds, log in there, or run `mainstay lock`")
 
 // findTree returns the reader for what is planned. arg may also be a commit, as it was before there was --commit.
 func (o *planOptions) findTree(arg string) (treeReader, error) {

@@ -103,3 +103,9 @@ func followedCells(all []Followed) (cells []output.Cell) {
 	}
 	return cells
 }
+
+func (in *statusInput) isMissingProject(namespace string) bool {
+	return slices.ContainsFunc(in.revisions, func(r *object.Revision) bool {
+		return r.Name == in.cluster.Status.Revision && r.Spec.Pin(namespace).IsMissing()
+	})
+}

@@ -77,7 +77,8 @@ func (in *statusInput) volumeSummary() *VolumeSummary {
 				s.Nodes[node]++
 			}
 		case corev1.VolumeReleased:
-			if volumes.IsMissing(v) {
+			// The containers of a missing project may still use its volumes.
+			if volumes.IsMissing(v) || in.isMissingProject(v.Spec.ClaimRef.Namespace) {
 				continue
 			}
 			s.Released = append(s.Released, ReleasedVolume{

@@ -77,7 +77,8 @@ func (r *Report) Topics() []Topic {
 		hostPaths.add(true, scope, format, l.Project, l.FromNode, l.ToNode, strings.Join(l.Paths, ", "))
 	}
 	renames := Topic{Lines: r.Renames}
-	renames.Advice = "If this is a rename, the new " + r.Words().Claim + "s need the old data. Add to the commit message"
+	renames.Advice = "If this is a rename, the new " + r.Words().Claim + "s need the old data. " +
+		"Add to the commit message"
 	oversized := Topic{Title: "Volumes larger than their disk"}
 	for _, claim := range r.Oversized {
 		oversized.add(true, wildcardScope, "%s", claim.String())
@@ -121,7 +122,8 @@ func (p *PodReport) outageTopic() Topic {
 }
 
 func (r *Report) transferTopic() Topic {
-	t := Topic{Title: "Volumes", Advice: "The present data is kept. To get it back, add to the message of a later commit"}
+	t := Topic{Title: "Volumes"}
+	t.Advice = "The present data is kept. To get it back, add to the message of a later commit"
 	for _, transfer := range r.Transfers {
 		t.add(transfer.Obstacle != "", Scope{}, "%s %s", transfer.Name(), transfer.Describe())
 		if transfer.Undo != "" {
