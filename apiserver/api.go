@@ -94,6 +94,8 @@ type Config struct {
 	// Members lists the servers without asking for a quorum. The result is sent as JSON. If nil, the path does not
 	// exist.
 	Members func(ctx context.Context) (any, error)
+	// RequestPoll makes the leader poll its repositories, at most once a second. If nil, the path does not exist.
+	RequestPoll func(context.Context) error
 	// RecordHeartbeat is called for each heartbeat from a node. It must not block.
 	RecordHeartbeat func(node string)
 	// LastHeartbeat returns the last heartbeat of a node that this server received as the leader. If nil, readers see

@@ -62,6 +62,8 @@ func newTestAPI(t *testing.T, objects ...object.Object) testAPI {
 		Gatherer: prometheus.NewRegistry(),
 		Plan:     func(context.Context, apiserver.PlanRequest) (any, error) { return "a plan", nil },
 		Members:  func(context.Context) (any, error) { return []string{"s1"}, nil },
+
+		RequestPoll: func(context.Context) error { return nil },
 		Agents: agentFunc(func(*http.Request) (*http.Response, error) {
 			return httpResponse(http.StatusOK, strings.NewReader("hello\n")), nil
 		}),
@@ -164,6 +166,7 @@ func TestRolesAuthorizeEachRequest(t *testing.T) {
 		trace + "kind=secret&name=db":         "editor owner root getter named",
 		"GET /mainstay/v1/hosts":              "overseer root",
 		"GET /mainstay/v1/servers":            "overseer root",
+		"POST /mainstay/v1/poll":              "overseer root",
 		"POST /mainstay/v1/plan":              "root",
 		"GET /metrics":                        "root",
 

@@ -24,7 +24,7 @@ var mainstayEndpoints = []string{
 	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "binary", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
-	"node/scrape", "logs", "recommendations", "one-off",
+	"node/scrape", "logs", "recommendations", "one-off", "poll",
 }
 
 // noImpersonation is the response to `kubectl --as`.
@@ -167,6 +167,8 @@ func (a *API) serveMainstayEndpoint(w http.ResponseWriter, r *http.Request) erro
 		return a.reports.Serve(w, r)
 	case "servers":
 		return a.serveMembers(w, r)
+	case "poll":
+		return a.servePoll(w, r)
 	case "hosts":
 		respond.JSON(w, http.StatusOK, hosts.DNSNames(a.cfg.Store.View(), time.Now()))
 		return nil
@@ -184,6 +186,21 @@ func (a *API) serveMembers(w http.ResponseWriter, r *http.Request) error {
 		return respond.Unavailable(err.Error())
 	}
 	respond.JSON(w, http.StatusOK, list)
+	return nil
+}
+
+// servePoll makes the leader poll its repositories now. Like a webhook, that changes nothing that is desired (P1).
+func (a *API) servePoll(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.RequestPoll == nil {
+		return respond.NotFound(r.URL.Path)
+	}
+	if r.Method != http.MethodPost {
+		return respond.MethodNotAllowed("a request for a poll must use POST")
+	}
+	if err := a.cfg.RequestPoll(r.Context()); err != nil {
+		return respond.Unavailable(err.Error())
+	}
+	respond.JSON(w, http.StatusOK, struct{}{})
 	return nil
 }
 

@@ -308,9 +308,9 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Alerts:      s.alerts,
 	})
 	s.audit = audit.New(filepath.Join(s.cfg.DataDir, "audit"), s.log)
+	s.requestPoll = s.handlePolls()
 	s.api = apiserver.New(s.apiConfig(toPeers))
 	s.repository = s.gitHost(toPeers)
-	s.requestPoll = s.handlePolls()
 }
 
 // addMembership creates the parts that manage membership: the server list, join tokens and the CA.
@@ -348,6 +348,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		Peers:           toPeers,
 		Ready:           s.ready,
 		Plan:            s.plan,
+		RequestPoll:     s.requestPoll,
 		DryRun:          dryrun.Runner{Minimum: s.cfg.minimum}.Run,
 		AdmitDebug:      s.admitDebug,
 		Metrics:         s.registry,

@@ -43,6 +43,7 @@ var summaryPaths = map[string][]Access{
 	request.MainstayPrefix + "health":  {}, // the handler checks the permission for each subject
 	request.MainstayPrefix + "plan":    {ListEverything},
 	request.MainstayPrefix + "servers": {{Verb: "list", Group: object.GroupVersion.Group, Resource: "servers"}},
+	request.MainstayPrefix + "poll":    {{Verb: "list", Group: object.GroupVersion.Group, Resource: "revisions"}},
 
 	request.MainstayPrefix + "custom-resources": {ListEverything}, // it is built from Pods and roles, too
 	request.MainstayPrefix + "scrape-targets":   {},               // the handler checks the permission for each object

@@ -27,6 +27,7 @@ func (w *waiter) awaitOutcome(ctx context.Context, c *client.Client) error {
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*retryInterval {
 			return err // the verdict says more than a timeout
 		}
+		w.requestPoll(ctx, c)
 		w.awaitsRetry = true
 		w.unconfirmed = "it was rejected, but the cluster is about to check it again"
 		w.showProgress(time.Now())

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -43,7 +44,7 @@ func Command() *cobra.Command {
 		Use:   "wait [--commit COMMIT]",
 		Short: "Wait for a commit to be rolled out",
 		Long: `Wait until the cluster has applied a commit and every workload that it affects is available. The
-commit does not have to be pushed yet.
+commit does not have to be pushed yet. If the cluster has not seen it, the cluster polls at once.
 
 The default commit is the HEAD of the local repository or, outside a repository, the head of the
 branch as the cluster last saw it. If the commit does not converge, the command prints why. If it
@@ -205,6 +206,7 @@ type waiter struct {
 	submodule   string // the commit's repository; "" for the cluster's
 	isFromClone bool   // the commit was found in the local repository
 
+	hasRequestedPoll   bool
 	staysWhileObserved bool
 	awaitsRetry        bool // see awaitOutcome
 	sawRollback        bool // a rollback has happened during the wait
@@ -219,6 +221,9 @@ type waiter struct {
 // pushDoubt is when wait asks whether the commit was pushed. By then, a server has polled at the default interval,
 // and has reported that it is rendering.
 const pushDoubt = 25 * time.Second
+
+// pollRequestTimeout bounds the request for a poll, which a server without a leader cannot serve.
+const pollRequestTimeout = 2 * time.Second
 
 // maxSilence is the longest time without progress output while the state keeps changing.
 const maxSilence = 3 * time.Second
@@ -261,10 +266,25 @@ func (w *waiter) run(ctx context.Context, c *client.Client) error {
 				if err := w.observe(event); err != nil {
 					return err
 				}
+				if w.unsyncedKinds == 0 && len(w.matches()) == 0 {
+					w.requestPoll(ctx, c)
+				}
 			}
 		}
 	})
 	return g.Wait()
+}
+
+// requestPoll asks the cluster, once, to look at its repositories now.
+func (w *waiter) requestPoll(ctx context.Context, c *client.Client) {
+	if w.hasRequestedPoll {
+		return
+	}
+	w.hasRequestedPoll = true
+	ctx, cancel := context.WithTimeout(ctx, pollRequestTimeout)
+	defer cancel()
+	request := client.Request{Method: http.MethodPost, Path: "/mainstay/v1/poll"}
+	_ = c.Get(ctx, request, new(struct{})) // after an error, the next regular poll finds the commit
 }
 
 // readStartupError finds out why a new cluster cannot start from its repository. There is no Cluster to say so yet.
