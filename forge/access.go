@@ -132,6 +132,8 @@ type apiClient struct {
 	useBasicAuth bool   // send a token without a user name as a basic-auth password
 	noDetails    bool   // comments show HTML as text, so nothing can be collapsed
 	newestFirst  bool   // comments are listed newest first
+
+	mayUseReserve bool // see rest.Request
 }
 
 // call sends body as JSON, decodes the response into result, and returns the response header.
@@ -146,6 +148,7 @@ func (c *apiClient) call(ctx context.Context, method, url string, body, result a
 		Authorization: authorization,
 		Body:          body,
 		Result:        result,
+		MayUseReserve: c.mayUseReserve,
 	})
 	if err == nil {
 		c.access.calls.recordToken(header)

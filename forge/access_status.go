@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +34,7 @@ const (
 	opListPulls operation = iota
 	opSetStatus
 	opComment
+	opListChecks
 	operationCount
 )
 
@@ -70,8 +72,9 @@ func (a *Access) Status() (status CallStatus, called bool) {
 	defer r.mu.Unlock()
 	current := r.outage
 	for _, denied := range r.denied {
-		if current.problem == "" && time.Since(denied.last) < deniedExpiry {
-			current = denied
+		if r.outage.problem == "" && time.Since(denied.last) < deniedExpiry {
+			current.problem = strings.TrimPrefix(current.problem+"; "+denied.problem, "; ")
+			current.since = cmp.Or(current.since, denied.since)
 		}
 	}
 	return CallStatus{

@@ -4,10 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -15,7 +11,7 @@ import (
 
 // checkLister is a driver that can read the results of CI.
 type checkLister interface {
-	listChecks(ctx context.Context, commit string, names []string) ([]checks.Check, error)
+	listChecks(context.Context, checks.Query) (checks.Report, error)
 }
 
 var errNoChecks = errors.New("checks can be read only from GitHub, GitLab, Gitea and Forgejo")
@@ -30,9 +26,10 @@ func (a *Access) OpenChecks(repo checks.Repository, declared object.ForgeSpec) (
 	if !ok {
 		return nil, errNoChecks
 	}
-	return func(ctx context.Context, commit string, names []string) ([]checks.Check, error) {
-		found, err := lister.listChecks(ctx, commit, names)
-		return found, host.wrapError("list the checks", err)
+	host.api.mayUseReserve = true // a fix must get through when everything else has used up the rate limit
+	return func(ctx context.Context, q checks.Query) (checks.Report, error) {
+		report, err := lister.listChecks(ctx, q)
+		return report, host.wrapError(opListChecks, "list the checks", err)
 	}, nil
 }
 
@@ -58,9 +55,10 @@ var checkStates = map[string]object.CheckState{
 	"startup_failure": object.CheckFailed,
 }
 
-func newCheck(name, state, link string) checks.Check {
-	return checks.Check{Name: name, State: cmp.Or(checkStates[state], object.CheckPending), Link: link}
-}
+func checkState(word string) object.CheckState { return cmp.Or(checkStates[word], object.CheckPending) }
+
+// pullRequestRef is the checks.Run.Ref of a run for a pull request, whatever the name of its branch.
+const pullRequestRef = "pull requests"
 
 // allPages returns a whole list. A part would not do, since the rest may have a failure.
 func allPages[T any](read func(page int) (items []T, more bool, err error)) (all []T, _ error) {
@@ -72,50 +70,4 @@ func allPages[T any](read func(page int) (items []T, more bool, err error)) (all
 		}
 	}
 	return nil, errors.New("the list is too long")
-}
-
-// listChecks reads the jobs of all pipelines of a commit. Of several with one name, the newest counts.
-func (g *gitlab) listChecks(ctx context.Context, commit string, _ []string) (found []checks.Check, _ error) {
-	type job struct {
-		ID           int64
-		Name, Status string
-		Link         string `json:"target_url"`
-	}
-	jobs, err := allPages(func(page int) (jobs []job, _ bool, _ error) {
-		path := fmt.Sprintf("/repository/commits/%s/statuses?per_page=100&page=%d", commit, page)
-		header, err := g.callProject(ctx, http.MethodGet, path, nil, &jobs)
-		return jobs, hasNextPage(header), err
-	})
-	slices.SortFunc(jobs, func(a, b job) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.ID, a.ID)) })
-	for _, j := range slices.CompactFunc(jobs, func(a, b job) bool { return a.Name == b.Name }) {
-		found = append(found, newCheck(j.Name, j.Status, cmp.Or(j.Link, g.webURL+"/-/commit/"+commit+"/pipelines")))
-	}
-	return found, err
-}
-
-// gitea is the driver for Gitea and Forgejo. It differs from GitHub's only in its checks.
-type gitea struct{ github }
-
-// listChecks reads commit statuses. Those of Gitea's own CI are named "WORKFLOW / JOB (EVENT)", with relative links.
-func (g *gitea) listChecks(ctx context.Context, commit string, _ []string) (found []checks.Check, _ error) {
-	statuses, err := allPages(func(page int) ([]commitStatus, bool, error) {
-		var result struct{ Statuses []commitStatus }
-		address := fmt.Sprintf("%s/commits/%s/status?limit=50&page=%d", g.apiURL, commit, page)
-		_, err := g.call(ctx, http.MethodGet, address, nil, &result)
-		return result.Statuses, len(result.Statuses) > 0, err // not every version announces further pages
-	})
-	for _, s := range statuses {
-		check := newCheck(s.Context, s.Status, s.Link)
-		if workflow, job, ok := strings.Cut(s.Context, " / "); ok {
-			check.Workflow, check.Name = workflow, job
-		}
-		if s.Description == "Has been skipped" { // some versions call that a success
-			check.State = object.CheckSkipped
-		}
-		if site := originOf(g.webURL); strings.HasPrefix(s.Link, "/") {
-			check.Link = site.Scheme + "://" + site.Host + s.Link
-		}
-		found = append(found, check)
-	}
-	return found, err
 }

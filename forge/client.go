@@ -45,7 +45,7 @@ func (s *hostClient) LineURL(commit, path string, line int) string {
 func (s *hostClient) SetStatus(ctx context.Context, commit string, status Status) error {
 	title := strings.Join(strings.Fields(status.Title), " ")
 	status.Title = rest.Truncate(strings.Map(replaceNonBMP, title), s.maxTitleLen)
-	err := s.wrapError("set the status of commit "+commit, s.setStatus(ctx, commit, status))
+	err := s.wrapError(opSetStatus, "set the status of commit "+commit, s.setStatus(ctx, commit, status))
 	s.api.access.calls.record(opSetStatus, commit, err)
 	return err
 }
@@ -65,14 +65,14 @@ func (s *hostClient) Pulls(ctx context.Context) (all []Pull, err error) {
 	for page := 1; page <= maxPages; page++ {
 		found, more, err := s.listPulls(ctx, page)
 		if err != nil {
-			return nil, s.wrapError("list the open pull requests", err)
+			return nil, s.wrapError(opListPulls, "list the open pull requests", err)
 		}
 		all = append(all, found...)
 		if !more {
 			return all, nil
 		}
 	}
-	return nil, s.wrapError("list the open pull requests", fmt.Errorf("there are more than %d", len(all)))
+	return nil, s.wrapError(opListPulls, "list the open pull requests", fmt.Errorf("there are more than %d", len(all)))
 }
 
 // Comment implements Forge.
@@ -80,7 +80,7 @@ func (s *hostClient) Comment(ctx context.Context, pull int, text string) (link s
 	defer func() { s.api.access.calls.record(opComment, strconv.Itoa(pull), err) }()
 	posted, err := s.upsertComment(ctx, pull, s.withMarker(pull, text))
 	if err != nil {
-		return "", s.wrapError(fmt.Sprintf("comment on pull request %d", pull), err)
+		return "", s.wrapError(opComment, fmt.Sprintf("comment on pull request %d", pull), err)
 	}
 	return s.api.webURL + fmt.Sprintf(s.commentPathFormat, pull, cmp.Or(posted.thread, posted.ID)), nil
 }
@@ -89,7 +89,7 @@ func (s *hostClient) Comment(ctx context.Context, pull int, text string) (link s
 func (s *hostClient) ReadComment(ctx context.Context, pull int) (string, error) {
 	found, err := s.findOwnComment(ctx, pull)
 	if found == nil {
-		return "", s.wrapError(fmt.Sprintf("list the comments of pull request %d", pull), err)
+		return "", s.wrapError(opComment, fmt.Sprintf("list the comments of pull request %d", pull), err)
 	}
 	_, text, _ := strings.Cut(found.Body, "\n") // the first line is the marker
 	return strings.TrimLeft(text, "\r\n"), nil
@@ -138,21 +138,21 @@ func (s *hostClient) withMarker(pull int, text string) string {
 	return fmt.Sprintf("[//]: # (mainstay %.16x)\n\n", mac.Sum(nil)) + text
 }
 
-// wrapError wraps an error with the operation that failed and, for permission errors, a hint.
-func (s *hostClient) wrapError(operation string, err error) error {
+// wrapError wraps an error with the action that failed and, for permission errors, with what the token needs.
+func (s *hostClient) wrapError(op operation, action string, err error) error {
 	if err == nil {
 		return nil
 	}
 	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok {
 		switch rejected.Status {
 		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
-			return fmt.Errorf("%s: %s: %w: docs/guides/pull-requests.md lists the permissions that the token needs",
-				s.address, operation, err)
+			return fmt.Errorf("%s: %s: %w: the token needs %s", s.address, action, err, permissions[s.address.Kind][op])
 		}
 	}
-	return fmt.Errorf("%s: %s: %w", s.address, operation, err)
+	return fmt.Errorf("%s: %s: %w", s.address, action, err)
 }
 
-// hasNextPage reports whether a Link header announces another page. The header's URL is never followed, so that a
-// response cannot choose where the token is sent.
-func hasNextPage(h http.Header) bool { return strings.Contains(h.Get("Link"), `rel="next"`) }
+func isForbidden(err error) bool {
+	rejected, ok := errors.AsType[*rest.RejectedError](err)
+	return ok && rejected.Status == http.StatusForbidden
+}

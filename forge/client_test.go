@@ -193,7 +193,7 @@ func TestTokenRotationAppliesImmediately(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := f.Comment(t.Context(), pull, "last plan")
-		helps := err != nil && strings.Contains(err.Error(), "docs/guides/pull-requests.md")
+		helps := err != nil && strings.Contains(err.Error(), "the token needs the ")
 		if !helps || strings.Contains(err.Error(), "wrong") {
 			t.Errorf("error %v, want one that says what helps, without the token", err)
 		}

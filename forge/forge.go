@@ -2,7 +2,11 @@
 // on pull requests and sets commit statuses. Other packages decide what the comments and statuses say. Start at Forge.
 package forge
 
-import "context"
+import (
+	"context"
+	"regexp"
+	"strings"
+)
 
 // Forge is the service that hosts the repository. Its methods are safe to retry after any error.
 type Forge interface {
@@ -32,9 +36,31 @@ type Pull struct {
 	// Forges copy these into the message of the merge commit.
 	Title, Description string
 
+	// Only GitHub, GitLab, Gitea and Forgejo set these.
+	IsByBot                         bool
+	AsksForPreview, DeclinesPreview bool // it has PreviewLabel or NoPreviewLabel
+
 	// Pipeline is the ID of its newest pipeline on GitLab, or 0 if it has no recent one. A commit status belongs to one
 	// pipeline there, so it must be set again when this changes.
 	Pipeline int64
+}
+
+// The labels that choose whether a pull request gets a preview.
+const (
+	PreviewLabel   = "preview"
+	NoPreviewLabel = "no-preview"
+)
+
+// botBranch matches the branches of dependency bots, which often run under an ordinary account.
+var botBranch = regexp.MustCompile(`^(dependabot|renovate)/`)
+
+// classify records who has opened the pull request, and its labels. Branch must be set.
+func (p *Pull) classify(isBotAccount bool, labels []string) {
+	p.IsByBot = isBotAccount || botBranch.MatchString(p.Branch)
+	for _, label := range labels {
+		p.AsksForPreview = p.AsksForPreview || strings.EqualFold(label, PreviewLabel)
+		p.DeclinesPreview = p.DeclinesPreview || strings.EqualFold(label, NoPreviewLabel)
+	}
 }
 
 // Status is the content of a commit status.

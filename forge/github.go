@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
 // github is the driver for GitHub.
@@ -42,6 +44,8 @@ func (g *github) listPulls(ctx context.Context, page int) (found []Pull, more bo
 		Head, Base pullRef
 		Title      string
 		Body       string
+		User       struct{ Type string }
+		Labels     []struct{ Name string }
 	}
 	url := fmt.Sprintf("%s/pulls?state=open&per_page=100&limit=50&page=%d", g.apiURL, page)
 	header, err := g.call(ctx, http.MethodGet, url, nil, &result)
@@ -55,15 +59,20 @@ func (g *github) listPulls(ctx context.Context, page int) (found []Pull, more bo
 		if p.Head.Repo == p.Base.Repo {
 			pull.Branch = p.Head.Ref
 		}
+		var labels []string
+		for _, label := range p.Labels {
+			labels = append(labels, label.Name)
+		}
+		pull.classify(p.User.Type == "Bot", labels)
 		found = append(found, pull)
 	}
-	return found, hasNextPage(header), err
+	return found, rest.HasNextPage(header), err
 }
 
 func (g *github) listComments(ctx context.Context, pull, page int) (found []comment, more bool, err error) {
 	url := fmt.Sprintf("%s/issues/%d/comments?per_page=100&page=%d", g.apiURL, pull, page)
 	header, err := g.call(ctx, http.MethodGet, url, nil, &found)
-	return found, hasNextPage(header), err
+	return found, rest.HasNextPage(header), err
 }
 
 func (g *github) createComment(ctx context.Context, pull int, text string) (created comment, err error) {

@@ -1,44 +1,58 @@
 package forge
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
+
+// maxConcurrentJobLists lets a commit with dozens of workflows be read within one poll.
+const maxConcurrentJobLists = 4
 
 // commitStatus is one of GitHub or Gitea. They name its state differently.
 type commitStatus struct {
+	ID                   int64
 	Context, Description string
 	State, Status        string
 	Link                 string `json:"target_url"`
 }
 
-// githubRun is a workflow run, a job or a check run.
+// githubRun is a workflow run, a job, a step or a check run.
 type githubRun struct {
 	ID         int64
 	Name       string
 	Status     string
 	Conclusion string
 	Link       string `json:"html_url"`
-	Workflow   int64  `json:"workflow_id"`
-	Event      string
+
+	Workflow int64  `json:"workflow_id"` // of a workflow run
+	Branch   string `json:"head_branch"` // of a workflow run
+	Event    string // of a workflow run
+
+	Steps []githubRun           // of a job
+	App   struct{ Slug string } // of a check run
 }
 
-func checksOf(runs []githubRun) (found []checks.Check) {
-	for _, run := range runs {
-		if run.Status != "completed" {
-			run.Conclusion = ""
-		}
-		found = append(found, newCheck(run.Name, run.Conclusion, run.Link))
+func (r githubRun) job() checks.Job {
+	if r.Status != "completed" {
+		r.Conclusion = ""
 	}
-	return found
+	return checks.Job{Name: r.Name, State: checkState(r.Conclusion), Link: r.Link}
+}
+
+// awaitsCluster reports whether a step is running `mainstay wait`. GitHub names a step after its command, unless the
+// workflow gives it a name.
+func (r githubRun) awaitsCluster() bool {
+	return r.Status == "in_progress" && strings.Contains(r.Name, "mainstay wait")
 }
 
 // githubList returns the list under a key of the responses. path must end in ? or &.
@@ -50,48 +64,105 @@ func githubList[T any](ctx context.Context, g *github, path, key string) ([]T, e
 		if err == nil {
 			err = json.Unmarshal(result[key], &items)
 		}
-		return items, hasNextPage(header), err
+		return items, rest.HasNextPage(header), err
 	})
 }
 
-// listChecks reads commit statuses, workflows, their jobs, and other apps' check runs, until it has found all names.
-// Check runs come last, because a fine-grained token may not read them.
-func (g *github) listChecks(ctx context.Context, commit string, names []string) (found []checks.Check, _ error) {
-	statuses, err := githubList[commitStatus](ctx, g, "/commits/"+commit+"/status?", "statuses")
+// listChecks reads commit statuses, workflows with their jobs, and the check runs of other apps. A fine-grained token
+// may lack the permission for workflows, and cannot have that for check runs.
+func (g *github) listChecks(ctx context.Context, q checks.Query) (report checks.Report, _ error) {
+	statuses, err := githubList[commitStatus](ctx, g, "/commits/"+q.Commit+"/status?", "statuses")
+	if err != nil {
+		return report, err
+	}
+	var denied []string
+	report.Runs, report.Deployed, err = g.listWorkflows(ctx, q)
+	if isForbidden(err) {
+		denied = append(denied, "workflows, which needs the permission Actions: read")
+	} else if err != nil {
+		return report, err
+	}
+	others, err := githubList[githubRun](ctx, g, "/commits/"+q.Commit+"/check-runs?", "check_runs")
+	if isForbidden(err) {
+		denied, err = append(denied, "the check runs of other apps, which needs a classic token"), nil
+	}
+	report.Denied = strings.Join(denied, ", nor ")
 	for _, s := range statuses {
-		found = append(found, newCheck(s.Context, s.State, s.Link))
+		job := checks.Job{Name: s.Context, State: checkState(s.State), Link: s.Link}
+		report.Runs = append(report.Runs, checks.Run{Source: "status " + s.Context, Jobs: []checks.Job{job}})
 	}
-	if err != nil || checks.Covers(found, names) {
-		return found, err
-	}
-	runs, err := g.listWorkflowRuns(ctx, commit)
-	found = append(found, checksOf(runs)...)
-	if err != nil || checks.Covers(found, names) {
-		return found, err
-	}
-	for _, run := range runs {
-		jobs, err := githubList[githubRun](ctx, g, fmt.Sprintf("/actions/runs/%d/jobs?", run.ID), "jobs")
-		if err != nil {
-			return nil, err
+	for _, other := range others {
+		if other.App.Slug != "github-actions" { // those are the jobs of all branches
+			source := fmt.Sprint("app ", other.App.Slug, " ", other.Name)
+			report.Runs = append(report.Runs, checks.Run{ID: other.ID, Source: source, Jobs: []checks.Job{other.job()}})
 		}
-		found = append(found, checksOf(jobs)...)
 	}
-	if checks.Covers(found, names) {
-		return found, nil
-	}
-	others, err := githubList[githubRun](ctx, g, "/commits/"+commit+"/check-runs?", "check_runs")
-	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok && rejected.Status == http.StatusForbidden {
-		return found, nil
-	}
-	return append(found, checksOf(others)...), err
+	return report, err
 }
 
-// listWorkflowRuns returns the newest run of each workflow for each event.
-func (g *github) listWorkflowRuns(ctx context.Context, commit string) ([]githubRun, error) {
-	runs, err := githubList[githubRun](ctx, g, "/actions/runs?head_sha="+commit+"&", "workflow_runs")
-	bySource := func(a, b githubRun) int {
-		return cmp.Or(cmp.Compare(a.Workflow, b.Workflow), cmp.Compare(a.Event, b.Event))
+// listWorkflows returns the workflow runs of the commit, and those of the deployed commit that checks.Report needs.
+func (g *github) listWorkflows(ctx context.Context, q checks.Query) (runs, deployed []checks.Run, err error) {
+	runs, err = g.listRuns(ctx, q.Commit, q.Branch, func(checks.Run) bool { return true })
+	unfinished := map[string]bool{}
+	for _, run := range q.Branch.Counted(runs) {
+		if run.State == object.CheckPending {
+			unfinished[run.Source] = true
+		}
 	}
-	slices.SortFunc(runs, func(a, b githubRun) int { return cmp.Or(bySource(a, b), cmp.Compare(b.ID, a.ID)) })
-	return slices.CompactFunc(runs, func(a, b githubRun) bool { return bySource(a, b) == 0 }), err
+	if err == nil && len(unfinished) > 0 && q.Branch.Deployed != "" {
+		isNeeded := func(r checks.Run) bool { return unfinished[r.Source] }
+		deployed, err = g.listRuns(ctx, q.Branch.Deployed, q.Branch, isNeeded)
+	}
+	return runs, deployed, err
+}
+
+// listRuns returns the workflow runs of a commit. It reads the jobs of the runs that count and are needed.
+func (g *github) listRuns(
+	ctx context.Context, commit string, branch checks.Branch, isNeeded func(checks.Run) bool,
+) (runs []checks.Run, _ error) {
+	listed, err := githubList[githubRun](ctx, g, "/actions/runs?head_sha="+commit+"&", "workflow_runs")
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range listed {
+		runs = append(runs, r.workflowRun(branch.Name))
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxConcurrentJobLists)
+	counted := branch.Counted(runs)
+	for i, run := range runs {
+		if isNeeded(run) && slices.ContainsFunc(counted, func(r checks.Run) bool { return r.ID == run.ID }) {
+			group.Go(func() error { return g.readJobs(ctx, &runs[i]) })
+		}
+	}
+	err = group.Wait()
+	return runs, err
+}
+
+func (r githubRun) workflowRun(branch string) checks.Run {
+	run := checks.Run{
+		ID:        r.ID,
+		Source:    fmt.Sprint("workflow ", r.Workflow, " ", r.Event),
+		Workflow:  r.Name,
+		Ref:       r.Branch,
+		State:     r.job().State,
+		Link:      r.Link,
+		IsForPush: r.Event == "push" || r.Event == "merge_group",
+	}
+	switch {
+	case strings.HasPrefix(r.Event, "pull_request"): // a fork's branch can have the name of ours
+		run.Ref = pullRequestRef
+	case r.Event == "merge_group" && strings.HasPrefix(r.Branch, "gh-readonly-queue/"+branch+"/"):
+		run.Ref = branch
+	}
+	return run
+}
+
+func (g *github) readJobs(ctx context.Context, run *checks.Run) error {
+	jobs, err := githubList[githubRun](ctx, g, fmt.Sprintf("/actions/runs/%d/jobs?", run.ID), "jobs")
+	for _, job := range jobs {
+		run.Jobs = append(run.Jobs, job.job())
+		run.AwaitsCluster = run.AwaitsCluster || slices.ContainsFunc(job.Steps, githubRun.awaitsCluster)
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/forge/rest"
@@ -20,11 +21,16 @@ func newGitLab(c *apiClient, host string, parts []string) (driver, error) {
 	return &gitlab{apiClient: c, projectURLs: gitlabProjectURLs(host, parts)}, nil
 }
 
+// gitlabBot matches the users that GitLab creates for the tokens of projects and groups.
+var gitlabBot = regexp.MustCompile(`^(project|group)_\d+_bot`)
+
 func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bool, err error) {
 	var result []struct {
 		IID           int
 		Title         string
 		Description   string
+		Labels        []string
+		Author        struct{ Username string }
 		Source        string `json:"source_branch"`
 		Target        string `json:"target_branch"`
 		SourceProject int64  `json:"source_project_id"`
@@ -35,7 +41,7 @@ func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bo
 	if err != nil || len(result) == 0 {
 		return nil, false, err
 	}
-	recent, err := g.listPipelines(ctx, "/pipelines")
+	recent, err := g.listPipelines(ctx, "/pipelines?")
 	for _, p := range result {
 		pull := Pull{
 			Number:      p.IID,
@@ -47,9 +53,10 @@ func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bo
 			pull.Branch = p.Source
 			pull.Pipeline = newestPipeline(recent, func(p pipeline) bool { return p.belongsTo(pull) }).ID
 		}
+		pull.classify(gitlabBot.MatchString(p.Author.Username), p.Labels)
 		found = append(found, pull)
 	}
-	return found, hasNextPage(header), err
+	return found, rest.HasNextPage(header), err
 }
 
 func (g *gitlab) notesPath(pull int) string { return fmt.Sprintf("/merge_requests/%d/notes", pull) }
@@ -57,7 +64,7 @@ func (g *gitlab) notesPath(pull int) string { return fmt.Sprintf("/merge_request
 func (g *gitlab) listComments(ctx context.Context, pull, page int) (found []comment, more bool, err error) {
 	path := fmt.Sprintf("%s?sort=asc&order_by=created_at&per_page=100&page=%d", g.notesPath(pull), page)
 	header, err := g.callProject(ctx, http.MethodGet, path, nil, &found)
-	return found, hasNextPage(header), err
+	return found, rest.HasNextPage(header), err
 }
 
 func (g *gitlab) createComment(ctx context.Context, pull int, text string) (created comment, err error) {

@@ -2,11 +2,8 @@ package forge
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-
-	"github.com/mainstay-cluster/mainstay/forge/rest"
 )
 
 // pipeline is a pipeline of GitLab. GitLab has no required checks: a commit status is a job in a pipeline, and only one
@@ -51,7 +48,7 @@ func (g *gitlab) gatingPipeline(ctx context.Context, commit string, pull Pull) (
 	if pull.Branch == "" {
 		return pipeline{}, nil
 	}
-	all, err := g.listPipelines(ctx, fmt.Sprintf("/merge_requests/%d/pipelines", pull.Number))
+	all, err := g.listPipelines(ctx, fmt.Sprintf("/merge_requests/%d/pipelines?", pull.Number))
 	own := newestPipeline(all, func(p pipeline) bool {
 		return p.isMergedResults(pull) || p.isDetached(pull) && p.Commit == commit
 	})
@@ -62,10 +59,10 @@ func (g *gitlab) gatingPipeline(ctx context.Context, commit string, pull Pull) (
 }
 
 // listPipelines returns the first page of a list of pipelines, which has the newest. A project that has turned off
-// CI/CD denies the call, and has none.
+// CI/CD denies the call, and has none. path must end in ? or &.
 func (g *gitlab) listPipelines(ctx context.Context, path string) (found []pipeline, err error) {
-	_, err = g.callProject(ctx, http.MethodGet, path+"?per_page=100", nil, &found)
-	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok && rejected.Status == http.StatusForbidden {
+	_, err = g.callProject(ctx, http.MethodGet, path+"per_page=100", nil, &found)
+	if isForbidden(err) {
 		return nil, nil
 	}
 	return found, err

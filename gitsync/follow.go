@@ -125,6 +125,7 @@ type follower struct {
 
 	checks    checks.Poller
 	checkedAt time.Time
+	queueHead plumbing.Hash // a head that is known to contain all queued commits
 
 	behindSince *atomic.Pointer[time.Time]        // when the branch got ahead of the cluster; holds nil while in sync
 	afterPoll   func(context.Context, head) error // runs after each poll that has succeeded
@@ -239,6 +240,7 @@ func (f *follower) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-f.wake:
+			f.checks.IsRequested = true
 		case <-time.After(wait):
 		}
 	}
@@ -268,8 +270,8 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 	if wait := f.limiter.reserve(now); wait > 0 {
 		return wait // heads that are superseded during the wait are skipped
 	}
-	if err := f.dropRewritten(ctx, tip); err != nil {
-		return f.handleFailure(ctx, "fetch", err)
+	if err := f.dropRewritten(ctx, tip); err != nil { // the head does not depend on it, and advanceQueue tries again
+		f.log.Debug("compare the queue with the branch", "err", err)
 	}
 	if step, err := f.syncCommit(ctx, tip, *f.behindSince.Load()); err != nil {
 		return f.handleSyncError(ctx, tip, step, err)

@@ -29,10 +29,11 @@ func (e *syncEnv) isQueued(r state.Reader, tip head) bool {
 }
 
 // dropRewritten removes the queued commits that a force push has taken off the branch. If the history cannot be read,
-// only the head stays.
+// the queue stays as it is.
 func (f *follower) dropRewritten(ctx context.Context, tip head) error {
 	view := f.store.View()
-	if len(checks.Queue(view, f.submodule)) == 0 {
+	if f.queueHead == tip.hash || len(checks.Queue(view, f.submodule)) == 0 {
+		f.queueHead = tip.hash
 		return nil
 	}
 	isKept := map[string]bool{tip.hash.String(): true}
@@ -40,13 +41,20 @@ func (f *follower) dropRewritten(ctx context.Context, tip head) error {
 	if err != nil {
 		return err
 	}
-	added, _ := f.commits.history(ctx, objects)(plumbing.NewHash(builds.ActiveCommit(view, f.submodule)), tip.hash)
+	added, err := f.commits.history(ctx, objects)(plumbing.NewHash(builds.ActiveCommit(view, f.submodule)), tip.hash)
+	if err != nil {
+		return err
+	}
 	for _, c := range added {
 		isKept[c.Hash.String()] = true
 	}
-	return f.updateStatus(ctx, func(status *object.ClusterStatus) {
+	err = f.updateStatus(ctx, func(status *object.ClusterStatus) {
 		status.Queue = slices.DeleteFunc(status.Queue, func(q object.QueuedCommit) bool { return !isKept[q.Commit] })
 	})
+	if err == nil {
+		f.queueHead = tip.hash
+	}
+	return err
 }
 
 // advanceQueue asks about the commits that wait for checks, and processes one whose checks have ended. It returns when
@@ -56,19 +64,24 @@ func (f *follower) advanceQueue(ctx context.Context, tip head) time.Duration {
 	if len(queue) == 0 {
 		return f.handleSuccess(ctx, tip)
 	}
-	if checks.Next(f.store.View(), f.submodule) == "" {
-		if wait := min(minCheckInterval, f.PollInterval()) - time.Since(f.checkedAt); wait > 0 {
-			return min(wait, f.handleSuccess(ctx, tip))
-		}
+	untilPoll := min(minCheckInterval, f.PollInterval()) - time.Since(f.checkedAt)
+	if untilPoll <= 0 {
 		f.checkedAt = time.Now()
-		results := f.checks.Poll(ctx, queue)
+		branch := checks.Branch{Name: tip.branch, Deployed: builds.ActiveCommit(f.store.View(), f.submodule)}
+		results := f.checks.Poll(ctx, branch, queue)
 		if err := f.updateStatus(ctx, func(s *object.ClusterStatus) { results.Record(s, time.Now()) }); err != nil {
 			return f.handleFailure(ctx, "activate", err)
 		}
 	}
+	historyErr := f.dropRewritten(ctx, tip)
 	next := head{tip.branch, plumbing.NewHash(checks.Next(f.store.View(), f.submodule))}
-	if next.hash.IsZero() {
+	switch {
+	case next.hash.IsZero() && untilPoll > 0:
+		return min(untilPoll, f.handleSuccess(ctx, tip))
+	case next.hash.IsZero():
 		return f.handleSuccess(ctx, tip)
+	case next != tip && historyErr != nil: // the commit may no longer be on the branch
+		return f.handleFailure(ctx, "fetch", historyErr)
 	}
 	if step, err := f.syncCommit(ctx, next, time.Now()); err != nil {
 		return f.handleSyncError(ctx, next, step, err)

@@ -2,8 +2,10 @@ package gitsync_test
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
@@ -79,4 +81,53 @@ func TestNewLeaderAppliesAGreenCommitBehindTheHead(t *testing.T) {
 			c.awaitQueue()
 		})
 	}
+}
+
+// blockGreenCommit queues two commits while the Git host fails to send the history. The first one passes its check.
+func blockGreenCommit(t *testing.T) (_ *cluster, passHead, endOutage func()) {
+	t.Parallel()
+	r, bare := newRepo(t), newRepo(t, "--bare")
+	push := func(value string, parents ...string) string {
+		commit := r.putAside(adaKey, value, parents...)
+		r.git("push", bare.dir, commit+":refs/heads/main")
+		return commit
+	}
+	r.write("mainstay.yaml", settingsWithChecks)
+	first := push("1")
+	var ci checkstest.CI
+	var isHistoryDown atomic.Bool
+	host := serveHTTP(t, bare)
+	host.before = func(w http.ResponseWriter, r *http.Request) bool {
+		fails := isHistoryDown.Load() && isFetch(r) && !bodyContains(r, "deepen")
+		if fails {
+			http.Error(w, "upstream is down", http.StatusBadGateway)
+		}
+		return fails
+	}
+	config := trustingAda(t, r)
+	config.Repo, config.CacheDir = host.url(bare, ""), t.TempDir()
+	config.Signers, config.OpenChecks = "", ci.Open
+	c := follow(t, storeHoldingDeletions(t), config)
+	c.awaitActive(first)
+	earlier := push("2", first)
+	c.awaitQueue(earlier)
+
+	isHistoryDown.Store(true)
+	head := push("3", earlier)
+	c.awaitQueue(earlier, head)
+	ci.Set(earlier, object.CheckPassed)
+	c.await("the error", func(r state.Reader) bool { return strings.Contains(status(r).Error, "read the history") })
+	return c, func() { ci.Set(head, object.CheckPassed) }, func() { isHistoryDown.Store(false) }
+}
+
+func TestQueueOutlastsAHistoryThatCannotBeRead(t *testing.T) {
+	c, _, endOutage := blockGreenCommit(t)
+	endOutage()
+	c.await("the green commit", func(r state.Reader) bool { return value(r, "a") == "2" })
+}
+
+func TestP16GreenCommitThatCannotBeAppliedStopsNoLaterOne(t *testing.T) {
+	c, passHead, _ := blockGreenCommit(t)
+	passHead()
+	c.await("the head", func(r state.Reader) bool { return value(r, "a") == "3" })
 }

@@ -194,7 +194,8 @@ func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declar
 	if _, err := poller.Open(poller.Repo, declared.Forge); err != nil {
 		return fmt.Errorf("%w: %w", errUnusableChecks, err)
 	}
-	if result := poller.Poll(ctx, queue)[pin.Commit]; result.State != object.CheckPassed {
+	result := poller.Poll(ctx, checks.Branch{Name: pin.Branch}, queue)[pin.Commit]
+	if result.State != object.CheckPassed {
 		return fmt.Errorf("commit %s: %s", display.ShortCommit(pin.Commit), result.Text())
 	}
 	return nil

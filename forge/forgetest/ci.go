@@ -1,98 +1,162 @@
 package forgetest
 
 import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
-
-	"github.com/mainstay-cluster/mainstay/forge"
+	"strings"
 )
 
-// Job is one run of a job in the workflow "CI". State is the forge's own word.
-type Job struct{ Commit, Name, State string }
-
-// RunJob adds a run of a job. It replaces earlier ones, as the forge would.
-func (s *Site) RunJob(job Job) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.Repository.Kind != forge.GitLab { // which lists those of all pipelines
-		s.jobs = slices.DeleteFunc(s.jobs, func(j Job) bool { return j.Commit == job.Commit && j.Name == job.Name })
-	}
-	s.jobs = append(s.jobs, job)
+// Run is one run of a workflow, or a pipeline of GitLab. States are the forge's own words.
+type Run struct {
+	ID       int // a rerun has that of the first attempt; 0 means a new one
+	Commit   string
+	Workflow string
+	Event    string // "" means push
+	Branch   string // "" means main
+	State    string // only GitHub reports it; "" means in progress
+	IsChild  bool   // it is a child pipeline of GitLab
+	Jobs     []Job
 }
 
-func (s *Site) jobsOf(commit string, describe func(id int, j Job) object) (values []object) {
+// Job is a job of a Run.
+type Job struct {
+	Name, State string
+	MayFail     bool   // GitLab's allow_failure
+	Step        string // the step that is in progress on GitHub
+}
+
+// AddRun adds a run, or a further attempt of one.
+func (s *Site) AddRun(run Run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, j := range s.jobs {
-		if j.Commit == commit {
-			values = append(values, describe(id, j))
+	run.ID = cmp.Or(run.ID, len(s.runs)+1)
+	run.Event, run.Branch = cmp.Or(run.Event, "push"), cmp.Or(run.Branch, "main")
+	s.runs = append(s.runs, run)
+}
+
+// attempts returns all attempts of the runs that match, oldest first.
+func (s *Site) attempts(matches func(Run) bool) []Run {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.runs), func(r Run) bool { return !matches(r) })
+}
+
+// latestRuns returns the latest attempt of each run of a commit, newest first.
+func (s *Site) latestRuns(commit string) (runs []Run) {
+	for _, run := range slices.Backward(s.attempts(func(r Run) bool { return r.Commit == commit })) {
+		if !slices.ContainsFunc(runs, func(r Run) bool { return r.ID == run.ID }) {
+			runs = append(runs, run)
 		}
 	}
-	return values
+	return runs
 }
 
-// githubCI gives each job a workflow of its own. The token is a fine-grained one.
+// githubCI follows GitHub's REST reference for workflow runs and workflow jobs. The token is a fine-grained one, for
+// which the page on personal access tokens lists the Checks API as unavailable.
 func (s *Site) githubCI(mux *http.ServeMux, repo string) {
-	run := func(id int, j Job) object {
-		o := object{"id": id, "workflow_id": id, "name": "CI", "status": j.State}
-		o["html_url"] = s.Repository.URL + "/actions/runs/1"
-		if j.State != "in_progress" {
-			o["status"], o["conclusion"] = "completed", j.State
+	describe := func(id int, name, state string) object {
+		o := object{"name": name, "status": "in_progress"}
+		o["html_url"] = fmt.Sprint(s.Repository.URL, "/actions/runs/", id)
+		if state != "" && state != "in_progress" {
+			o["status"], o["conclusion"] = "completed", state
 		}
 		return o
 	}
-	mux.HandleFunc("GET "+repo+"/commits/{commit}/status", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, object{"state": "pending", "statuses": []object{}})
+	mux.HandleFunc("GET "+repo+"/commits/{commit}/status", func(w http.ResponseWriter, r *http.Request) {
+		latest := map[string]object{}
+		for _, c := range s.Checks() {
+			if c.Commit == r.PathValue("commit") {
+				latest[c.Name] = object{"context": c.Name, "state": c.State, "target_url": c.Link}
+			}
+		}
+		statuses := []object{}
+		for _, name := range slices.Sorted(maps.Keys(latest)) {
+			statuses = append(statuses, latest[name])
+		}
+		writeJSON(w, http.StatusOK, object{"statuses": pageOf(w, r, statuses)})
 	})
 	mux.HandleFunc("GET "+repo+"/commits/{commit}/check-runs", func(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, http.StatusForbidden, "Resource not accessible by personal access token")
 	})
 	mux.HandleFunc("GET "+repo+"/actions/runs", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusOK, object{"workflow_runs": pageOf(w, r, s.jobsOf(r.FormValue("head_sha"), run))})
+		runs := []object{}
+		for _, run := range s.latestRuns(r.FormValue("head_sha")) {
+			o := describe(run.ID, run.Workflow, run.State)
+			o["id"], o["workflow_id"] = run.ID, crc32.ChecksumIEEE([]byte(run.Workflow))
+			o["event"], o["head_branch"] = run.Event, run.Branch
+			runs = append(runs, o)
+		}
+		writeJSON(w, http.StatusOK, object{"workflow_runs": pageOf(w, r, runs)})
 	})
 	mux.HandleFunc("GET "+repo+"/actions/runs/{id}/jobs", func(w http.ResponseWriter, r *http.Request) {
 		id, _ := strconv.Atoi(r.PathValue("id"))
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		job := run(id, s.jobs[id])
-		job["name"] = s.jobs[id].Name
-		writeJSON(w, http.StatusOK, object{"jobs": []object{job}})
+		attempts, jobs := s.attempts(func(run Run) bool { return run.ID == id }), []object{}
+		for _, job := range attempts[len(attempts)-1].Jobs {
+			o := describe(id, job.Name, job.State)
+			o["steps"] = []object{{"name": job.Step, "status": "in_progress"}}
+			jobs = append(jobs, o)
+		}
+		writeJSON(w, http.StatusOK, object{"jobs": pageOf(w, r, jobs)})
 	})
 }
 
-// serveGiteaStatuses lists the newest status of each context, including the cluster's own, as Gitea 1.26 does.
+// serveGiteaStatuses lists all statuses of a commit. Those of jobs follow Gitea's services/actions/commit_status.go.
 func (s *Site) serveGiteaStatuses(w http.ResponseWriter, r *http.Request) {
 	const pageSize = 30 // an administrator may lower it
-	all := s.jobsOf(r.PathValue("commit"), func(_ int, j Job) object {
-		const link = "/ops/deploy/actions/runs/1"
-		return object{"context": "CI / " + j.Name + " (push)", "status": j.State, "target_url": link}
-	})
+	all := []object{}
+	for _, run := range s.attempts(func(run Run) bool { return run.Commit == r.PathValue("commit") }) {
+		for i, job := range run.Jobs {
+			o := object{"id": len(all) + 1, "status": job.State}
+			o["context"] = strings.TrimSpace(fmt.Sprintf("%s / %s (%s)", run.Workflow, job.Name, run.Event))
+			o["target_url"] = fmt.Sprintf("/ops/deploy/actions/runs/%d/jobs/%d", run.ID, i)
+			if job.State == "cancelled" {
+				o["status"], o["description"] = "failure", "Has been cancelled"
+			}
+			all = append(all, o)
+		}
+	}
 	for _, c := range s.Checks() {
 		if c.Commit == r.PathValue("commit") {
-			all = slices.DeleteFunc(all, func(o object) bool { return o["context"] == c.Name })
-			posted := object{"context": c.Name, "status": c.State, "description": c.Title, "target_url": c.Link}
-			all = append(all, posted)
+			o := object{"id": len(all) + 1, "context": c.Name, "status": c.State, "target_url": c.Link}
+			all = append(all, o)
 		}
 	}
 	page, _ := strconv.Atoi(r.FormValue("page"))
-	var listed []object // an empty list is null
-	listed = append(listed, all[min((page-1)*pageSize, len(all)):min(page*pageSize, len(all))]...)
-	writeJSON(w, http.StatusOK, object{"state": giteaState(all), "total_count": len(listed), "statuses": listed})
+	writeJSON(w, http.StatusOK, all[min((page-1)*pageSize, len(all)):min(page*pageSize, len(all))])
 }
 
-// giteaState combines statuses. So the cluster's own rejection keeps it at "failure" after a rerun has passed.
-func giteaState(statuses []object) string {
-	for _, state := range []string{"failure", "pending", "success"} {
-		if slices.ContainsFunc(statuses, func(o object) bool { return o["status"] == state }) {
-			return state
+// serveGitLabStatuses lists the jobs of all pipelines, with the fields of GitLab's lib/api/entities/commit_status.rb.
+func (s *Site) serveGitLabStatuses(w http.ResponseWriter, r *http.Request) {
+	const maxJobs = 1000
+	all := []object{}
+	for _, run := range s.latestRuns(r.PathValue("commit")) {
+		for i, job := range run.Jobs {
+			all = append(all, object{
+				"id":            run.ID*maxJobs + i,
+				"pipeline_id":   run.ID,
+				"ref":           run.Branch,
+				"name":          job.Name,
+				"status":        job.State,
+				"allow_failure": job.MayFail,
+				"target_url":    nil,
+			})
 		}
 	}
-	return "pending"
+	writeJSON(w, http.StatusOK, pageOf(w, r, all))
 }
 
-func (s *Site) serveGitLabStatuses(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, http.StatusOK, pageOf(w, r, s.jobsOf(r.PathValue("commit"), func(id int, j Job) object {
-		return object{"id": id, "name": j.Name, "status": j.State, "target_url": nil}
-	})))
+// serveChildPipelines follows GitLab's pipelines API, which lists child pipelines only for source=parent_pipeline.
+func (s *Site) serveChildPipelines(w http.ResponseWriter, r *http.Request) {
+	children := []object{}
+	for _, run := range s.latestRuns(r.FormValue("sha")) {
+		if run.IsChild {
+			children = append(children, object{"id": run.ID, "sha": run.Commit, "ref": run.Branch})
+		}
+	}
+	writeJSON(w, http.StatusOK, pageOf(w, r, children))
 }

@@ -106,6 +106,10 @@ func (s *Site) passesHeadPipeline(pull int, commit string) bool {
 }
 
 func (s *Site) servePipelines(w http.ResponseWriter, r *http.Request) {
+	if r.FormValue("source") == "parent_pipeline" {
+		s.serveChildPipelines(w, r)
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := slices.Clone(s.pipelines)

@@ -50,15 +50,21 @@ func (s *Site) github(mux *http.ServeMux) {
 // gitea registers Gitea's routes. Gitea accepts longer check descriptions than GitHub, and one more state.
 func (s *Site) gitea(mux *http.ServeMux) {
 	s.githubStyleRoutes(mux, "/api/v1/repos/ops/deploy", 1<<20, "pending", "success", "error", "failure", "warning")
-	mux.HandleFunc("GET /api/v1/repos/ops/deploy/commits/{commit}/status", s.serveGiteaStatuses)
+	mux.HandleFunc("GET /api/v1/repos/ops/deploy/commits/{commit}/statuses", s.serveGiteaStatuses)
 }
 
 func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen int, states ...string) {
 	mux.HandleFunc("GET "+repo+"/pulls", func(w http.ResponseWriter, r *http.Request) {
 		values := []object{}
 		for _, p := range pageOf(w, r, s.openPulls()) {
+			labels := []object{}
+			for _, label := range p.Labels {
+				labels = append(labels, object{"name": label})
+			}
 			values = append(values, object{
 				"number": p.Number,
+				"user":   object{"type": map[bool]string{false: "User", true: "Bot"}[p.IsByBot]},
+				"labels": labels,
 				"title":  p.Title,
 				"body":   p.Description,
 				"head":   object{"ref": p.Branch, "repo": object{"id": p.repositoryID()}},
@@ -110,8 +116,11 @@ func (s *Site) gitlab(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+project+"/merge_requests", func(w http.ResponseWriter, r *http.Request) {
 		values := []object{}
 		for _, p := range pageOf(w, r, s.openPulls()) {
+			author := map[bool]string{false: "ada", true: "project_1_bot_5f"}[p.IsByBot]
 			values = append(values, object{
 				"iid":               p.Number,
+				"author":            object{"username": author},
+				"labels":            p.Labels,
 				"title":             p.Title,
 				"description":       p.Description,
 				"source_branch":     p.Branch,

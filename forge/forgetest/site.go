@@ -32,9 +32,10 @@ type Site struct {
 	pulls      []Pull
 	checks     []Check
 	pullChecks []PullCheck
-	jobs       []Job
+	runs       []Run
 	calls      []string
 	token      string // the expected Authorization header
+	counted    int    // calls that count for GitHub's rate limit
 
 	pipelines     []*Pipeline       // GitLab's, oldest first
 	headPipelines map[int]*Pipeline // the one that decides for each merge request
@@ -55,6 +56,8 @@ type Pull struct {
 	Commits        []string // the pull request's head commits so far, oldest first
 
 	Title, Description string
+	IsByBot            bool
+	Labels             []string
 }
 
 // Check records one update of a commit's check, with the forge's own name for the state.
@@ -137,6 +140,17 @@ func (s *Site) RoundTrip(r *http.Request) (*http.Response, error) {
 	redirected.URL.Scheme = "http"
 	redirected.URL.Host = s.server.Listener.Addr().String()
 	return http.DefaultTransport.RoundTrip(redirected)
+}
+
+// BypassNetwork makes Access call the Site without a socket, so that a test can run in virtual time.
+func (s *Site) BypassNetwork() { s.Access.Client.Transport = direct{s.server.Config.Handler} }
+
+type direct struct{ http.Handler }
+
+func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	d.ServeHTTP(w, r.Clone(r.Context()))
+	return w.Result(), nil
 }
 
 // QueueFaults queues faults. Each one handles one of the next calls.
@@ -259,6 +273,8 @@ func (s *Site) handler(routes func(*Site, *http.ServeMux)) http.Handler {
 			SignInPage(http.StatusNonAuthoritativeInfo)(w, r, mux)
 		case !allowed:
 			http.Error(w, `{"message":"Bad credentials"}`, http.StatusUnauthorized)
+		case s.Repository.Kind == forge.GitHub:
+			s.serveCounted(w, r, mux)
 		default:
 			mux.ServeHTTP(w, r)
 		}

@@ -171,16 +171,10 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 
 // whyWaiting says why a new preview cannot start yet, or returns "".
 func whyWaiting(r state.Reader, p *object.Preview, spec *object.PreviewsSpec) string {
-	running := 0
-	for _, other := range tables.Cluster(r).Status.Previews {
-		if other.Deployed != nil && object.PreviewedProject(other.Namespace) == spec.Project {
-			running++
-		}
-	}
-	switch {
+	switch noPlace := whyNoPlace(tables.Cluster(r).Status.Previews, p, spec); {
 	case p.Deployed != nil:
-	case running >= spec.Max:
-		return fmt.Sprintf("spec.previews.max allows only %d at a time: close another pull request", spec.Max)
+	case noPlace != "":
+		return noPlace
 	case p.Instance != "" || !isEmpty(r, p.Namespace):
 		return "its earlier containers are being removed"
 	case spec.DataFrom != "":

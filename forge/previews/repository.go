@@ -55,6 +55,9 @@ func (r *runner) openRepository(submodule string) (*repository, error) {
 type openPull struct {
 	branch string
 	head   string // "" if the branch was not found
+
+	needsLabel bool // a bot has opened it, and nobody has asked for a preview
+	isDeclined bool // a label says that it gets no preview
 }
 
 func refOf(branch string) string { return plumbing.NewBranchReferenceName(branch).String() }
@@ -81,7 +84,12 @@ func (r *repository) list(ctx context.Context, host forge.Forge) (map[int]openPu
 		heads[ref.Ref] = ref.Commit.String()
 	}
 	for _, p := range listed {
-		open[p.Number] = openPull{p.Branch, heads[refOf(p.Branch)]}
+		open[p.Number] = openPull{
+			branch:     p.Branch,
+			head:       heads[refOf(p.Branch)],
+			needsLabel: p.IsByBot && !p.AsksForPreview,
+			isDeclined: p.DeclinesPreview,
+		}
 	}
 	return open, nil
 }

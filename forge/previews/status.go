@@ -13,7 +13,7 @@ import (
 )
 
 // postStatuses sets the commit statuses that have changed. A removal changes only a pending one, because the commit may
-// have been merged.
+// have been merged. A preview that waits sets none, because a pending status blocks the merge on GitLab.
 func (r *runner) postStatuses(ctx context.Context) error {
 	cluster, specs := tables.Cluster(r.store.View()), r.specsBySubmodule(r.store.View())
 	var all []forge.CommitStatus
@@ -27,7 +27,8 @@ func (r *runner) postStatuses(ctx context.Context) error {
 		isPending := func(sent forge.CommitStatus) bool {
 			return sent.Pull.Number == p.Pull && sent.Context == next.Context && sent.State == forge.Pending
 		}
-		if !isOver(&p) || slices.ContainsFunc(slices.Collect(maps.Keys(r.statuses.Sent)), isPending) {
+		isLive := !isOver(&p) && p.Phase != object.PreviewWaiting
+		if isLive || slices.ContainsFunc(slices.Collect(maps.Keys(r.statuses.Sent)), isPending) {
 			all = append(all, next)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // sync makes the previews match the open pull requests. After an error of the Git host, the previews of that repository
-// stay as they are.
+// only expire.
 func (r *runner) sync(ctx context.Context) error {
 	r.Git.Watchdog.Begin(r.work())
 	var pollErr, updateErr error
@@ -35,10 +35,10 @@ func (r *runner) sync(ctx context.Context) error {
 	specs := r.specsBySubmodule(view)
 	for _, submodule := range slices.Sorted(maps.Keys(specs)) {
 		if err := r.poll(ctx, view, wanted{specs: specs[submodule], submodule: submodule}); err != nil {
-			pollErr = errors.Join(pollErr, err)
+			pollErr = errors.Join(pollErr, err, r.track(ctx, wanted{submodule: submodule, isUnknown: true}))
 			continue
 		}
-		for _, p := range r.recordsOf(submodule) {
+		for _, p := range inOrderOfRequest(r.recordsOf(submodule)) {
 			if !isOver(&p) {
 				updateErr = errors.Join(updateErr, r.protectData(ctx, &p), r.update(ctx, &p))
 			}
@@ -115,11 +115,12 @@ func (r *runner) sayRemoved(ctx context.Context, host forge.Forge, pull int) {
 	}
 }
 
-// track records pushes, and removes the previews that are closed or have expired.
+// track records pushes, and removes the previews that are closed, have expired, or must make room.
 func (r *runner) track(ctx context.Context, want wanted) error {
 	return r.editAll(ctx, func(tx *state.Txn, all []object.Preview) []object.Preview {
 		now := time.Now()
 		all = want.records(all, now)
+		want.makeRoom(tx, all, now)
 		for i := range all {
 			switch p := &all[i]; {
 			case isOver(p) && p.Deployed != nil:
@@ -155,6 +156,7 @@ type wanted struct {
 	specs     object.PreviewsSpecs
 	submodule string
 	open      map[int]openPull
+	isUnknown bool // the Git host cannot be asked, so specs and open are empty
 }
 
 // records updates the records, and adds the missing ones. The newest pull request comes first.
@@ -163,7 +165,7 @@ func (w wanted) records(all []object.Preview, now time.Time) []object.Preview {
 		for _, spec := range w.specs {
 			namespace := spec.Namespace(number)
 			isKnown := slices.ContainsFunc(all, func(p object.Preview) bool { return p.Namespace == namespace })
-			if !isKnown && w.open[number].head != "" {
+			if pull := w.open[number]; !isKnown && pull.head != "" && !pull.isDeclined {
 				all = append(all, object.Preview{Namespace: namespace, Submodule: w.submodule, Pull: number})
 			}
 		}
@@ -186,16 +188,27 @@ func (w wanted) records(all []object.Preview, now time.Time) []object.Preview {
 
 func (w wanted) advance(p *object.Preview, now time.Time) {
 	pull, isOpen := w.open[p.Pull]
+	isWanted := isOpen && !pull.isDeclined && w.specs.Of(p.Namespace) != nil
 	switch {
-	case !isOpen || w.specs.Of(p.Namespace) == nil || p.Phase == object.PreviewRemoving:
+	case w.isUnknown:
+	case !isWanted || p.Phase == object.PreviewRemoving:
 		p.Phase, p.Message = object.PreviewRemoving, ""
 	case pull.head != "" && pull.head != p.Head:
 		p.Branch, p.Head = pull.branch, pull.head
 		p.PushedAt, p.Inputs = metav1.NewTime(now.Truncate(time.Second)), ""
 		p.Phase, p.Message = object.PreviewStarting, ""
-	case now.Sub(p.PushedAt.Time) > lifetime:
-		p.Phase, p.Message = object.PreviewExpired, "nothing was pushed for a week: push to start it again"
 	default:
 		p.Branch = pull.branch // it may have been renamed
 	}
+	if !w.isUnknown {
+		updateRequest(p, pull, now)
+	}
+	hasLifetime := !isOver(p) && (p.Deployed != nil || !p.RequestedAt.IsZero())
+	if hasLifetime && now.Sub(p.PushedAt.Time) > lifetime {
+		expire(p, "nothing was pushed for a week: push to start it again")
+	}
+}
+
+func expire(p *object.Preview, why string) {
+	p.Phase, p.Message, p.RequestedAt = object.PreviewExpired, why, metav1.Time{}
 }

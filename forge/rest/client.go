@@ -4,6 +4,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,8 +33,10 @@ const (
 type Client struct {
 	Transport http.RoundTripper // nil means http.DefaultTransport
 
-	mu           sync.Mutex
-	limitedUntil time.Time // when the pause that the service asked for ends; guarded by mu
+	cache         cache
+	mu            sync.Mutex // guards what follows
+	limitedUntil  time.Time  // when the pause that the service asked for ends
+	reservedUntil time.Time  // when the rate limit resets, if only its reserve is left
 }
 
 // Request is one call.
@@ -43,6 +46,7 @@ type Request struct {
 	Authorization string // the value of that header
 	Body          any    // sent as JSON; nil for no body
 	Result        any    // receives the decoded JSON response; nil to discard it
+	MayUseReserve bool   // the call may be among the last ones that the rate limit allows
 }
 
 // RejectedError means that the service understood a call and rejected it. Retrying the same call will usually fail too.
@@ -89,9 +93,10 @@ func (e *RateLimitError) Error() string {
 }
 
 // Do makes a call and returns the response header. During a pause that the service has asked for, it returns a
-// RateLimitError without sending anything.
+// RateLimitError without sending anything. A GET sends the ETag of its last response, because GitHub does not count a
+// response that has not changed.
 func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
-	if until := c.rateLimitedUntil(); time.Now().Before(until) {
+	if until := c.rateLimitedUntil(r); time.Now().Before(until) {
 		return nil, &RateLimitError{until}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %s", timeout))
@@ -99,6 +104,10 @@ func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
 	req, err := r.encode(ctx)
 	if err != nil {
 		return nil, err
+	}
+	cached := c.cache.get(r)
+	if cached != nil {
+		req.Header.Set("If-None-Match", cached.etag)
 	}
 	client := http.Client{Transport: c.Transport, CheckRedirect: sameServiceOnly}
 	resp, err := client.Do(req)
@@ -109,6 +118,12 @@ func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
 	content, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, fmt.Errorf("read response: %w", err)
+	}
+	if cached != nil && resp.StatusCode == http.StatusNotModified {
+		resp.StatusCode, content = http.StatusOK, cached.content
+		resp.Header["Link"] = cached.link
+	} else {
+		c.cache.put(r, resp, content)
 	}
 	return resp.Header, c.handleResponse(resp, content, r)
 }
@@ -137,11 +152,10 @@ func (r Request) encode(ctx context.Context) (*http.Request, error) {
 // handleResponse records any pause that the service asks for, and decodes the response or turns it into an error.
 func (c *Client) handleResponse(resp *http.Response, content []byte, r Request) error {
 	until := nextAllowedCall(resp, content, time.Now())
-	if !until.IsZero() {
-		c.mu.Lock()
-		c.limitedUntil = until
-		c.mu.Unlock()
-	}
+	c.mu.Lock()
+	c.limitedUntil = cmp.Or(until, c.limitedUntil)
+	c.reservedUntil = reservedUntil(resp.Header, time.Now())
+	c.mu.Unlock()
 	switch {
 	case isSignInResponse(resp, content):
 		return &RejectedError{Status: http.StatusUnauthorized, SignIn: true}
@@ -160,9 +174,12 @@ func (c *Client) handleResponse(resp *http.Response, content []byte, r Request) 
 	return &RejectedError{Status: resp.StatusCode, Text: excerpt(content)}
 }
 
-func (c *Client) rateLimitedUntil() time.Time {
+func (c *Client) rateLimitedUntil(r Request) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !r.MayUseReserve && c.reservedUntil.After(c.limitedUntil) {
+		return c.reservedUntil
+	}
 	return c.limitedUntil
 }
 
@@ -209,3 +226,7 @@ func Truncate(text string, limit int) string {
 	}
 	return string(runes[:limit-1]) + "…"
 }
+
+// HasNextPage reports whether a Link header announces another page. The header's URL is never followed, so that a
+// response cannot choose where the token is sent.
+func HasNextPage(h http.Header) bool { return strings.Contains(h.Get("Link"), `rel="next"`) }

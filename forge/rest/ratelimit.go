@@ -14,6 +14,8 @@ const (
 	defaultRetryAfter = time.Minute
 	// maxRetryAfter caps the pause that a service can ask for. The longest rate limits are hourly.
 	maxRetryAfter = 2 * time.Hour
+	// reservePercent is the share of a rate limit that is kept for the calls with Request.MayUseReserve.
+	reservePercent = 5
 )
 
 // nextAllowedCall returns the earliest time at which the service may be called again, or zero if there is no limit.
@@ -33,6 +35,17 @@ func nextAllowedCall(resp *http.Response, content []byte, now time.Time) time.Ti
 		return latest
 	}
 	return until
+}
+
+// reservedUntil returns when the rate limit resets if only its reserve is left, and otherwise zero.
+func reservedUntil(h http.Header, now time.Time) time.Time {
+	limit, _ := strconv.Atoi(cmp.Or(h.Get("X-RateLimit-Limit"), h.Get("RateLimit-Limit")))
+	remaining, err := strconv.Atoi(rateLimitRemaining(h))
+	reset := rateLimitReset(h)
+	if err != nil || remaining > limit/100*reservePercent || reset.Sub(now) > maxRetryAfter {
+		return time.Time{}
+	}
+	return reset
 }
 
 // isRateLimited reports whether a call was refused because of a rate limit. Only the message tells GitHub's secondary

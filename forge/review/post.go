@@ -11,8 +11,18 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// commentCheckInterval is the minimum time between two lookups of a comment.
-const commentCheckInterval = time.Minute
+// The time between two lookups of a comment is a tenth of its age, within these limits.
+const (
+	minCommentInterval = time.Minute
+	maxCommentInterval = time.Hour
+)
+
+// commentTimes says when a comment was last written, and when it was last written or looked for.
+type commentTimes struct{ written, seen time.Time }
+
+func (c commentTimes) isDue() bool {
+	return time.Since(c.seen) > min(max(time.Since(c.written)/10, minCommentInterval), maxCommentInterval)
+}
 
 // postReview posts the comment and the commit status for one task. It sets the status even if the comment fails.
 func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inputs planInputs, t task) error {
@@ -39,7 +49,7 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 	var commentErr error
 	if t.Number > 0 {
 		status.Link, commentErr = host.Comment(ctx, t.Number, text)
-		r.commentSeen[t.Number] = time.Now()
+		r.comments[t.Number] = commentTimes{written: time.Now(), seen: time.Now()}
 	}
 	if t.pull.Target != inputs.branch && len(t.sharing) > 0 {
 		return commentErr // the status belongs to the pull requests into the branch
@@ -87,23 +97,24 @@ func statusOf(review *Review) forge.Status {
 func (r *reviewer) findDeletedComment(
 	ctx context.Context, host forge.Forge, refs []gitsync.Pull, open []forge.Pull, branch string,
 ) {
-	pulls, seen := matchPullsToRefs(refs, open, branch), map[int]time.Time{}
-	dueRef, oldest := "", time.Now().Add(-commentCheckInterval)
+	pulls, comments := matchPullsToRefs(refs, open, branch), map[int]commentTimes{}
+	dueRef, oldest := "", time.Now()
 	for ref, pull := range pulls {
 		if pull.Target != branch || plannedNumber(r.reviewed[ref]) != pull.Number {
 			continue
 		}
-		seen[pull.Number] = r.commentSeen[pull.Number]
-		if seen[pull.Number].Before(oldest) {
-			dueRef, oldest = ref, seen[pull.Number]
+		times := cmp.Or(r.comments[pull.Number], commentTimes{written: time.Now()}) // as after an election
+		comments[pull.Number] = times
+		if times.isDue() && times.seen.Before(oldest) {
+			dueRef, oldest = ref, times.seen
 		}
 	}
-	r.commentSeen = seen
+	r.comments = comments
 	if dueRef == "" {
 		return
 	}
 	number := pulls[dueRef].Number
-	seen[number] = time.Now()
+	comments[number] = commentTimes{written: comments[number].written, seen: time.Now()}
 	text, err := host.ReadComment(ctx, number)
 	if err != nil {
 		r.Log.Debug("cannot look for the comment of a pull request", "pull", number, "err", err)

@@ -88,14 +88,14 @@ func reviewRepository(ctx context.Context, c Config, store *state.Store, turn *s
 	}
 	defer pulls.Close()
 	r := &reviewer{
-		Config:      c,
-		store:       store,
-		pulls:       pulls,
-		turn:        turn,
-		loader:      cmp.Or(c.Git.Loader, &load.Loader{}),
-		retries:     map[string]retryState{},
-		statuses:    forge.Sender{Open: c.Forge},
-		commentSeen: map[int]time.Time{},
+		Config:   c,
+		store:    store,
+		pulls:    pulls,
+		turn:     turn,
+		loader:   cmp.Or(c.Git.Loader, &load.Loader{}),
+		retries:  map[string]retryState{},
+		statuses: forge.Sender{Open: c.Forge},
+		comments: map[int]commentTimes{},
 	}
 	work := health.PollingPullRequests(c.Git.Submodule(), c.Git.PollInterval())
 	var lastErr error
@@ -162,8 +162,8 @@ type reviewer struct {
 	reviewed        reviewedHeads         // nil until the record is read
 	retries         map[string]retryState // failed reviews that await a retry, keyed by ref
 	statuses        forge.Sender
-	commentSeen     map[int]time.Time // when the comment of each open pull request was last written or looked for
-	branchInputs    planInputs        // what branchPlans were computed from
+	comments        map[int]commentTimes // by open pull request
+	branchInputs    planInputs           // what branchPlans were computed from
 	branchPlans     map[gitsync.Audience]*branchPlan
 	open            forge.PullLister
 	listedAt        plumbing.Hash // the branch's head when open was last fetched

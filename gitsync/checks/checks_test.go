@@ -12,7 +12,8 @@ func TestOnlyWebLinksAreShown(t *testing.T) {
 		"javascript:alert(1)", "https://ada:sesame@example.com", "https://example.com/?a b", "//example.com",
 		"https://example.com/" + strings.Repeat("a", maxLink),
 	} {
-		got := Judge([]string{"test"}, []Check{{Name: "test", State: object.CheckFailed, Link: link}})
+		run := Run{Jobs: []Job{{Name: "test", State: object.CheckFailed, Link: link}}}
+		got := Judge(Query{Names: []string{"test"}}, Report{Runs: []Run{run}})
 		if got.Link != "" || !got.IsRed() {
 			t.Errorf("%q gives %+v", link, got)
 		}

@@ -30,7 +30,8 @@ type CheckResult struct {
 	State CheckState `json:"state"`
 	Check string     `json:"check,omitempty"`
 	Link  string     `json:"link,omitempty"`
-	// Detail is the Git host's error, or for a missing check the names of those that exist.
+	// Detail is the job or the workflow that has the state, if its name is not Check. For a missing check, it lists
+	// those that exist. For an unknown state, it is the Git host's error.
 	Detail string `json:"detail,omitempty"`
 }
 
@@ -39,19 +40,23 @@ func (r CheckResult) IsRed() bool { return r.State == CheckFailed || r.State == 
 
 // Summary describes the result, without its link.
 func (r CheckResult) Summary() string {
+	where := ""
+	if r.Detail != "" {
+		where = " in " + r.Detail
+	}
 	switch r.State {
 	case CheckPassed:
 		return "its checks have passed"
 	case CheckFailed:
-		return "the check " + r.Check + " has failed"
+		return "the check " + r.Check + " has failed" + where
 	case CheckSkipped:
-		return "the check " + r.Check + " was skipped"
+		return "the check " + r.Check + " was skipped" + where
 	case CheckUnknown:
 		return "its checks cannot be read: " + r.Detail
 	case CheckMissing:
 		return "the check " + r.Check + " has not started; the Git host lists " + cmp.Or(r.Detail, "none")
 	}
-	return "the check " + r.Check + " has not finished"
+	return "the check " + r.Check + " has not finished" + where
 }
 
 // Text describes the result.

@@ -138,6 +138,9 @@ type Preview struct {
 	Phase     PreviewPhase `json:"phase"`
 	Message   string       `json:"message,omitempty"`
 
+	// RequestedAt orders the previews that wait for a place. It is zero while the pull request asks for none.
+	RequestedAt metav1.Time `json:"requestedAt,omitzero"`
+
 	// Instance is set while the namespace has anything of the preview. It differs after the preview has been removed,
 	// so that its migrations run again.
 	Instance string `json:"instance,omitempty"`

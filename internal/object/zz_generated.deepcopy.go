@@ -2090,6 +2090,7 @@ func (in *PendingAlert) DeepCopy() *PendingAlert {
 func (in *Preview) DeepCopyInto(out *Preview) {
 	*out = *in
 	in.PushedAt.DeepCopyInto(&out.PushedAt)
+	in.RequestedAt.DeepCopyInto(&out.RequestedAt)
 	if in.Deployed != nil {
 		in, out := &in.Deployed, &out.Deployed
 		*out = new(DeployedPreview)

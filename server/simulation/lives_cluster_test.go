@@ -56,6 +56,7 @@ type lifeCluster struct {
 	nodes   map[string]*lifeNode
 	peers   sync.WaitGroup // requests between agents
 	forge   forgetest.Fake
+	sites   githubSites // if set, they replace forge and ci
 
 	poll            time.Duration           // of the repository; 0 is the default
 	forbidsPreviews bool                    // for the next server

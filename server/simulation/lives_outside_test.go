@@ -83,11 +83,11 @@ func (f delayedForge) SetStatus(ctx context.Context, commit string, status forge
 
 func (c *lifeCluster) openChecks(repo checks.Repository, spec object.ForgeSpec) (checks.Lister, error) {
 	list, err := c.ci.Open(repo, spec)
-	return func(ctx context.Context, commit string, names []string) ([]checks.Check, error) {
+	return func(ctx context.Context, q checks.Query) (checks.Report, error) {
 		if err := c.outside.gitHost.wait(ctx); err != nil {
-			return nil, err
+			return checks.Report{}, err
 		}
-		return list(ctx, commit, names)
+		return list(ctx, q)
 	}, err
 }
 

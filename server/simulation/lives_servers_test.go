@@ -184,6 +184,9 @@ func (c *lifeCluster) connectOutside(s *server.InProcess) []func(context.Context
 		c.audit.receive(s, body)
 	})
 	openForge := func(string) (forge.Forge, error) { return delayedForge{&c.forge, &c.outside.gitHost}, nil }
+	if c.sites != nil {
+		openForge, s.Leader.Git.OpenChecks = c.sites.open, c.sites.openChecks
+	}
 	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = !c.forbidsPreviews, openForge
 	log := s.Leader.Log
 	reviews := review.Config{Git: s.Leader.Git, Forge: openForge, Log: log}

@@ -386,3 +386,37 @@ func TestSeveralProjectsHavePreviews(t *testing.T) {
 		c.expectOutput("status", "spec.previews[1].project")
 	})
 }
+
+func TestPreviewsGoToPeopleInTheOrderOfAsking(t *testing.T) {
+	withPreviews(t, func(t *testing.T, c *teamCluster) {
+		bot := c.newPull(1)
+		bot.IsByBot = true
+		bot.push(noFault).expect(object.PreviewWaiting, "add the label preview")
+		first := c.newPull(2).push(noFault).expect(object.PreviewRunning)
+		c.newPull(3).push(noFault).expect(object.PreviewRunning)
+		unbuilt := c.newPull(5).edit("shop/Dockerfile", "echo compiled", "exit 1")
+		unbuilt.push(brokenBuild).expect(object.PreviewFailed)
+		failed := c.newPull(4).push(crashes).expect(object.PreviewFailed) // its database runs
+		unbuilt.expect(object.PreviewExpired, "needed its place", "build")
+		earlier := c.newPull(6).push(noFault).expect(object.PreviewWaiting, "pull requests 2, 3, 4")
+		later := c.newPull(7).push(noFault).expect(object.PreviewWaiting)
+		bot.AsksForPreview = true
+		bot.publish().expect(object.PreviewWaiting, "only 3 at a time")
+		earlier.push(noFault).expect(object.PreviewWaiting)
+		for _, s := range c.forge.Recorded().Statuses {
+			if strings.HasSuffix(s.Context, "/preview") && (s.Pull.Number == 1 || s.Pull.Number > 5) {
+				t.Errorf("a preview that waits blocks the merge: %+v", s)
+			}
+		}
+
+		time.Sleep(time.Hour)
+		failed.expect(object.PreviewExpired, "needed its place")
+		earlier.expect(object.PreviewRunning)
+		first.DeclinesPreview = true
+		first.publish().expectGone()
+		later.expect(object.PreviewRunning)
+		bot.expect(object.PreviewWaiting)
+		c.forge.Close(3)
+		bot.expect(object.PreviewRunning)
+	})
+}

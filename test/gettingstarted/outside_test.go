@@ -66,9 +66,12 @@ func (o *outside) addRepository(t *testing.T, mux *http.ServeMux, name string) *
 	}
 	api := "git.example.com/api/v1/repos/" + name
 	mux.HandleFunc(api+"/", forward)
-	mux.HandleFunc(api+"/commits/{commit}/status", func(w http.ResponseWriter, r *http.Request) {
-		o.checks.Add(1)
-		site.RunJob(forgetest.Job{Commit: r.PathValue("commit"), Name: "test", State: "success"})
+	mux.HandleFunc(api+"/commits/{commit}/statuses", func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("page") == "1" {
+			o.checks.Add(1)
+			jobs := []forgetest.Job{{Name: "test", State: "success"}}
+			site.AddRun(forgetest.Run{Commit: r.PathValue("commit"), Workflow: "CI", Jobs: jobs})
+		}
 		forward(w, r)
 	})
 	return site

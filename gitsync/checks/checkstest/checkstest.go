@@ -22,13 +22,17 @@ func (c *CI) Set(commit string, state object.CheckState) { c.states.Store(commit
 // Open is a checks.Opener.
 func (c *CI) Open(checks.Repository, object.ForgeSpec) (checks.Lister, error) { return c.list, nil }
 
-func (c *CI) list(_ context.Context, commit string, _ []string) ([]checks.Check, error) {
-	switch state, _ := c.states.Load(commit); state {
+func (c *CI) list(_ context.Context, q checks.Query) (checks.Report, error) {
+	switch state, _ := c.states.Load(q.Commit); state {
 	case nil:
-		return nil, nil
+		return checks.Report{}, nil
 	case object.CheckUnknown:
-		return []checks.Check{{Name: "test", State: object.CheckPassed}}, errors.New("502 Bad Gateway")
+		return reportOf(object.CheckPassed), errors.New("502 Bad Gateway")
 	default:
-		return []checks.Check{{Name: "test", State: state.(object.CheckState), Link: Link}}, nil
+		return reportOf(state.(object.CheckState)), nil
 	}
+}
+
+func reportOf(state object.CheckState) checks.Report {
+	return checks.Report{Runs: []checks.Run{{Jobs: []checks.Job{{Name: "test", State: state, Link: Link}}}}}
 }

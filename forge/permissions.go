@@ -1,0 +1,38 @@
+package forge
+
+// permissions has what a token needs for each operation, in the words of each Git host's settings.
+var permissions = map[string][operationCount]string{
+	GitHub: {
+		opListPulls:  "the permission Pull requests: read",
+		opSetStatus:  "the permission Commit statuses: write",
+		opComment:    "the permission Pull requests: write",
+		opListChecks: "the permission Commit statuses: read",
+	},
+	GitLab: {
+		opListPulls:  "the scope api and the role Reporter",
+		opSetStatus:  "the scope api and the role Developer, or Maintainer on a protected branch",
+		opComment:    "the scope api and the role Reporter",
+		opListChecks: "the scope api and the role Reporter",
+	},
+	Gitea: {
+		opListPulls:  "the scope read:repository",
+		opSetStatus:  "the scope write:repository, and a user who may write to the repository",
+		opComment:    "the scope write:issue",
+		opListChecks: "the scope read:repository",
+	},
+	Azure: {
+		opListPulls: "the scope Code: read",
+		opSetStatus: "the scope Code: status",
+		opComment:   "the scope Pull Request Threads: read & write",
+	},
+	Bitbucket: {
+		opListPulls: "the scope Pull requests: read",
+		opSetStatus: "the scope Repositories: read",
+		opComment:   "the scope Pull requests: write",
+	},
+	BitbucketServer: {
+		opListPulls: "the permission Repository read",
+		opSetStatus: "the permission Repository read",
+		opComment:   "the permission Repository read",
+	},
+}

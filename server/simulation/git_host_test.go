@@ -1,0 +1,103 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/forge/forgetest"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
+)
+
+// githubSites has a stand-in for each repository, by submodule.
+type githubSites map[string]*forgetest.Site
+
+func (all githubSites) open(submodule string) (forge.Forge, error) {
+	return all[submodule].Access.Open(all[submodule].Repository, "")
+}
+
+func (all githubSites) openChecks(repo checks.Repository, _ object.ForgeSpec) (checks.Lister, error) {
+	site := all[repo.Submodule]
+	return site.Access.OpenChecks(checks.Repository{Own: site.Repository.URL}, object.ForgeSpec{})
+}
+
+func (all githubSites) calls() (sent, counted int) {
+	for _, site := range all {
+		sent, counted = sent+len(site.Calls()), counted+site.Counted()
+	}
+	return sent, counted
+}
+
+func TestIdleClusterStaysFarBelowGitHubsRateLimit(t *testing.T) {
+	sites := githubSites{}
+	for _, name := range []string{"", "blog", "wiki", "a", "b", "c", "d", "e", "f", "g", "h"} {
+		sites[name] = forgetest.NewSite(t, forge.GitHub)
+		sites[name].BypassNetwork()
+	}
+	runCI := func(submodule, commit, state string) {
+		for _, job := range []string{"test", "lint", "docs", "scan"} {
+			jobs := []forgetest.Job{{Name: job, State: state}}
+			sites[submodule].AddRun(forgetest.Run{Commit: commit, Workflow: "CI of " + job, State: state, Jobs: jobs})
+		}
+	}
+	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, wiki *followedApp) {
+		apps := []*followedApp{blog, wiki}
+		for _, name := range "abcdefgh" {
+			apps = append(apps, c.addApp(string(name)))
+			c.edit("mainstay.yaml", "follow: [", fmt.Sprintf("follow: [%c, ", name))
+		}
+		c.commit("follow more")
+		c.awaitPhase(object.RevisionConverged)
+		c.sites, c.poll = sites, 15*time.Second
+		c.restartWith(nil)
+		c.edit("mainstay.yaml", "follow:", "checks: [test], previews: {project: blog, domain: test.example.com}, follow:")
+		c.commit("checks and previews")
+		runCI("", c.git.head.String(), "success")
+		for _, a := range apps {
+			for number := 1; number <= 3; number++ {
+				p := c.newPull(number)
+				p.repo, p.dir, p.files, p.head = a.lifeRepo, "", maps.Clone(a.files), a.head
+				p.push(noFault)
+				sites[a.name].Open(forgetest.Pull{Number: number, Branch: p.Branch, Target: "main"})
+			}
+		}
+		time.Sleep(time.Minute)
+		red := wiki.release("echo compiled")
+		runCI("wiki", red, "failure")
+		time.Sleep(10 * time.Minute)
+		c.expectOutput("wait --commit "+red, "the check test has failed")
+		servertest.ExpectTexts(t, "the comment", fmt.Sprint(sites["blog"].Comments(3)), "The preview is running")
+		servertest.ExpectTexts(t, "the comment", fmt.Sprint(sites["h"].Comments(3)), "### ")
+
+		sentBefore, countedBefore := sites.calls()
+		time.Sleep(15 * time.Minute)
+		sent, counted := sites.calls()
+		sent, counted = 4*(sent-sentBefore), 4*(counted-countedBefore)
+		t.Logf("%d calls an hour, of which %d count", sent, counted)
+		if counted > 200 {
+			t.Error("that is more than 200")
+		}
+	})
+}
+
+func TestWaitMakesTheClusterPollAtOnce(t *testing.T) {
+	onCheckedCluster(t, func(t *testing.T, c *teamCluster) {
+		red := c.pushChecked("red", object.CheckFailed)
+		time.Sleep(time.Hour)
+		c.ci.Set(red, object.CheckPassed)
+		servertest.ExpectTexts(t, "wait after a rerun", c.cli("wait --commit "+red), "✓")
+
+		c.poll = time.Hour
+		c.useGitHost()
+		c.restartWith(nil)
+		time.Sleep(time.Minute)
+		c.files["notes.txt"] = []byte("new")
+		c.git.commit(c.files, "green") // without a webhook
+		c.ci.Set(c.git.head.String(), object.CheckPassed)
+		servertest.ExpectTexts(t, "wait", c.cli("wait --timeout 20s --commit "+c.git.head.String()), "✓")
+	})
+}
