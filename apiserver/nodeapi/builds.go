@@ -69,6 +69,10 @@ func (h *Handler) buildDetails(
 	resp := &nodeproto.BuildResponse{Spec: b.Spec, PullSecrets: pullSecretsOfBuild(view, b)}
 	resp.InternetOnly = object.SettingsOf(b).Untrusted
 	resp.Untrusted = builds.IsUntrusted(view, b)
+	if field, cluster := object.SettingsOf(b).LimitsField, tables.Cluster(view); field != "" && cluster != nil {
+		memory, disk := cluster.Spec.MemoryIn(b.Namespace), cluster.Spec.VolumeSizeIn(b.Namespace)
+		resp.Limits = &nodeproto.BuildLimits{Memory: memory.Value(), Disk: disk.Value(), Field: field}
+	}
 	resp.ClusterRanges, err = blockedRanges(view, b)
 	if err != nil {
 		return nil, err

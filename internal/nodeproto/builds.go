@@ -108,6 +108,15 @@ type BuildResponse struct {
 	Untrusted    bool              `json:"untrusted,omitempty"` // of a preview or a followed repository
 	// ClusterRanges are addresses that the build must not reach. A preview's must not reach private ones either.
 	ClusterRanges []netip.Prefix `json:"clusterRanges,omitempty"`
+	// Limits is set for a build that gives way to production, such as a preview's.
+	Limits *BuildLimits `json:"limits,omitempty"`
+}
+
+// BuildLimits are in bytes.
+type BuildLimits struct {
+	Memory int64  `json:"memory"`
+	Disk   int64  `json:"disk"`  // what one step may write
+	Field  string `json:"field"` // the field of the Cluster that sets them
 }
 
 // BuildContextRequest asks for the part of a context's tar that begins at Offset. The response is not JSON, but those

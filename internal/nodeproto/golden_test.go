@@ -54,6 +54,7 @@ var goldenMessages = []string{
 	"testdata/messages21.json",
 	"testdata/messages22.json",
 	"testdata/messages23.json",
+	"testdata/messages24.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -114,6 +115,7 @@ func exampleMessages() map[string]any {
 			PullSecrets:  []corev1.Secret{{ObjectMeta: meta}},
 
 			ClusterRanges: []netip.Prefix{netip.MustParsePrefix("10.244.0.0/16")},
+			Limits:        &BuildLimits{Memory: 2 << 30, Disk: 1 << 30, Field: "spec.previews"},
 		},
 		"BuildContextRequest": &BuildContextRequest{BuildRequest{"n1", attempt}, 512, "89ab"},
 		"BuildReport": &BuildReport{

@@ -66,6 +66,11 @@ func previewSettings() NamespaceSettings {
 	}
 }
 
+// MemoryIn returns the memory of a namespace that has a LimitsField.
+func (s *ClusterSpec) MemoryIn(namespace string) resource.Quantity {
+	return *s.Previews.Of(namespace).WithDefaults().Memory
+}
+
 // VolumeSizeIn returns the size of each volume in a namespace that has a LimitsField.
 func (s *ClusterSpec) VolumeSizeIn(namespace string) resource.Quantity {
 	return *s.Previews.Of(namespace).WithDefaults().VolumeSize

@@ -184,6 +184,7 @@ func buildConfig(details *nodeproto.BuildResponse) runtime.BuildConfig {
 		Labels:        inputs.Labels,
 		NoNetwork:     inputs.Network == object.BuildNetworkNone,
 		Untrusted:     details.Untrusted,
+		Limits:        (*runtime.BuildLimits)(details.Limits),
 		NoCache:       inputs.NoCache,
 		Pull:          inputs.Pull,
 		Secrets:       details.Secrets,

@@ -113,6 +113,7 @@ func TestBuilds(t *testing.T) {
 	t.Run("private base image", f.testPrivateBaseImage)
 	t.Run("interruptions", f.testBuildInterruptions)
 	t.Run("memory limit", f.testBuildMemoryLimit)
+	t.Run("limits of a preview", f.testBuildLimits)
 	t.Run("large context", f.testLargeContext)
 	t.Run("gRPC on the socket", f.testGRPCOnTheSocket)
 }
@@ -326,6 +327,29 @@ func (f *fixture) testBuildMemoryLimit(t *testing.T) {
 	isExcused := err == nil && strings.Contains(b.output.String(), "needs Docker Engine 23")
 	if !isLimited && (testhost.UsesCurrentEngine() || !isExcused) {
 		t.Errorf("error %v, output %q", err, &b.output)
+	}
+}
+
+func (f *fixture) testBuildLimits(t *testing.T) {
+	const awaitScore = "until grep -q 1000 /proc/self/oom_score_adj; do sleep 0.1; done"
+	for step, want := range map[string]string{
+		"dd if=/dev/zero of=/dev/null bs=400M count=1":            "300 MiB of memory, which is spec.previews.memory",
+		"dd if=/dev/zero of=/large bs=1M count=30 && sleep 20":    "20 MiB, which is spec.previews.volumeSize",
+		"for i in $(seq 1100); do sleep 20 & done":                "can't fork",
+		"timeout 20 sh -c '" + awaitScore + "' && echo yields $?": "yields 0",
+	} {
+		b := newBuild(step, from+"\nRUN "+step, nil)
+		b.MemoryLimit = 1 << 30
+		b.Limits = &runtime.BuildLimits{Memory: 300 << 20, Disk: 20 << 20, Field: "spec.previews"}
+		_, err := f.Build(t.Context(), b.BuildConfig)
+		got := fmt.Sprint(err, &b.output)
+		isExcused := strings.Contains(got, "needs Docker Engine 23") && !testhost.UsesCurrentEngine()
+		if isExcused {
+			return // the warning is all that this engine allows
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", step, got, want)
+		}
 	}
 }
 

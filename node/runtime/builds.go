@@ -72,8 +72,17 @@ type BuildConfig struct {
 	PullSecrets   PullSecrets // for base images; may be nil
 
 	MemoryLimit int64 // bytes for all steps together, where the engine can enforce it; 0 for none
+	// Limits is set for a build that gives way to containers and other builds. It holds where MemoryLimit does.
+	Limits *BuildLimits
 	// Progress is called as the build advances, never concurrently, and not after Build has returned.
 	Progress func(BuildProgress)
+}
+
+// BuildLimits are in bytes.
+type BuildLimits struct {
+	Memory int64
+	Disk   int64  // what one step may write
+	Field  string // the field of the Cluster that sets them
 }
 
 // BuildProgress is the new state of a step that has started, or something that it has printed.

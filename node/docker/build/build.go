@@ -144,6 +144,13 @@ func (b *Builder) solve(
 	}
 	cgroup := b.join(c)
 	defer b.leave()
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	if c.Limits != nil {
+		var release func()
+		cgroup, release = b.confine(ctx, c, abort)
+		defer release()
+	}
 	isLimited := cgroup != ""
 	if isLimited {
 		request.Options["cgroup-parent"] = cgroup
@@ -156,17 +163,20 @@ func (b *Builder) solve(
 		}
 		return failedImage, last
 	})
+	if exceeded, ok := errors.AsType[*runtime.BuildError](context.Cause(ctx)); ok {
+		return built, exceeded
+	}
 	failure, ok := errors.AsType[*buildkit.Error](last)
 	if !ok {
 		return built, last
 	}
 	message := err.Error()
-	if wasKilled(message) && b.hasSharedMemory() {
+	if wasKilled(message) && c.Limits == nil && b.hasSharedMemory() {
 		return built, errors.New("the build ran out of memory beside another one")
 	}
 	if isLimited && wasKilled(message) {
-		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
-			c.MemoryLimit>>20)
+		memory, reason := memoryOf(c)
+		message += fmt.Sprintf("; the build may use %d MiB of memory, which is %s", memory>>20, reason)
 	}
 	if hasExited(message) && !wasKilled(message) && !c.NoNetwork {
 		nat, _ := iptables.IPv4.ListNAT(ctx) // an empty table proves nothing
@@ -232,7 +242,7 @@ func (b *Builder) pruneCache(ctx context.Context, keep int64) error {
 	if len(cache.IDs) == 0 && len(cache.Periods) == 0 {
 		return nil
 	}
-	host.RemoveCgroup(b.root, b.owner) // of an agent that was killed
+	host.RemoveCgroup(b.root, b.owner+"*") // of an agent that was killed
 	client := BuildKit(ctx, b.engine)
 	defer client.Close()
 	records, err := client.Records(ctx)

@@ -31,8 +31,11 @@ func (b *Builder) join(c *runtime.BuildConfig) (cgroup string) {
 	if r.count == 1 {
 		b.state.beginBuild(time.Now())
 	}
+	if c.Limits != nil {
+		return "" // it gets a cgroup of its own
+	}
 	if r.cgroup == "" {
-		r.cgroup, r.removeCgroup = b.limitMemory(c)
+		r.cgroup, r.removeCgroup = b.createCgroup(c, b.owner, host.CgroupLimits{Memory: c.MemoryLimit})
 	}
 	return r.cgroup
 }
@@ -59,14 +62,16 @@ func (b *Builder) hasSharedMemory() bool {
 	return b.running.hasHadTwo
 }
 
-// limitMemory creates the cgroup for a build's steps. If it cannot, it returns "", and the output says why.
-func (b *Builder) limitMemory(c *runtime.BuildConfig) (cgroup string, remove func()) {
-	if c.MemoryLimit == 0 {
+// createCgroup creates the cgroup for a build's steps. If it cannot, it returns "", and the output says why.
+func (b *Builder) createCgroup(
+	c *runtime.BuildConfig, name string, limits host.CgroupLimits,
+) (cgroup string, remove func()) {
+	if limits.Memory == 0 {
 		return "", nil
 	}
 	err := errors.New("that needs Docker Engine 23 or newer")
 	if !versions.LessThan(b.engine.API().ClientVersion(), minBuildCgroupAPIVersion) {
-		cgroup, remove, err = host.CreateMemoryCgroup(b.root, b.owner, c.MemoryLimit)
+		cgroup, remove, err = host.CreateCgroup(b.root, name, limits)
 	}
 	if err != nil {
 		const note = "warning: the build's memory is not limited (%v), so it is cancelled if the node runs short\n"

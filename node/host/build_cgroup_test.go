@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 )
 
-func TestMemoryCgroupIsADelegatedScopeUnderSystemd(t *testing.T) {
+func TestCgroupIsADelegatedScopeUnderSystemd(t *testing.T) {
 	const systemdRun = `#!/bin/sh
 while [ "$1" != /bin/sh ]; do echo "$1" >>"$0.log"; shift; done
 "$@"
@@ -27,11 +27,13 @@ echo ended >>"$0.log"
 		log, _ := os.ReadFile(filepath.Join(root, "systemd-run.log"))
 		return strings.Contains(string(log), text+"\n")
 	}
-	path, remove, err := CreateMemoryCgroup(root, "build", 4096)
+	path, remove, err := CreateCgroup(root, "build", CgroupLimits{Memory: 4096, IsLowPriority: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"--scope", "--unit=" + filepath.Base(path), "Delegate=yes", "MemoryMax=4096"} {
+	for _, want := range []string{
+		"--scope", "--unit=" + filepath.Base(path), "Delegate=yes", "MemoryMax=4096", "TasksMax=1024", "CPUWeight=10",
+	} {
 		if !logged(want) {
 			t.Errorf("systemd-run did not get %s", want)
 		}
