@@ -107,9 +107,9 @@ func TestP14EndpointsRequirePermission(t *testing.T) {
 // P14: a handler beside the API is not covered by its roles, so each one needs a reason.
 func TestP14ServersHaveNoOtherEndpoints(t *testing.T) {
 	reasons := map[string]string{
-		`"/"`:                 "the API",
-		`"POST /hooks/forge"`: "checks the forge's signature, and answers nothing",
-		"githost.Path":        "checks a token for the repository",
+		`"/"`:                         "the API",
+		`"POST " + hosts.WebhookPath`: "checks the forge's signature, and answers nothing",
+		"githost.Path":                "checks a token for the repository",
 	}
 	inspect(t, "../server/*.go", func(node ast.Node) {
 		call, ok := node.(*ast.CallExpr)

@@ -35,6 +35,7 @@ const (
 	opSetStatus
 	opComment
 	opListChecks
+	opAddWebhook
 	operationCount
 )
 

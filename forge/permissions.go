@@ -7,18 +7,21 @@ var permissions = map[string][operationCount]string{
 		opSetStatus:  "the permission Commit statuses: write",
 		opComment:    "the permission Pull requests: write",
 		opListChecks: "the permission Commit statuses: read",
+		opAddWebhook: "the permission Webhooks: write",
 	},
 	GitLab: {
 		opListPulls:  "the scope api and the role Reporter",
 		opSetStatus:  "the scope api and the role Developer, or Maintainer on a protected branch",
 		opComment:    "the scope api and the role Reporter",
 		opListChecks: "the scope api and the role Reporter",
+		opAddWebhook: "the scope api and the role Maintainer",
 	},
 	Gitea: {
 		opListPulls:  "the scope read:repository",
 		opSetStatus:  "the scope write:repository, and a user who may write to the repository",
 		opComment:    "the scope write:issue",
 		opListChecks: "the scope read:repository",
+		opAddWebhook: "the scope write:repository, and a user who administers the repository",
 	},
 	Azure: {
 		opListPulls: "the scope Code: read",

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -40,9 +41,8 @@ func (h *WebhookHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "too many concurrent webhook requests", http.StatusTooManyRequests)
 		return
 	}
-	content, err := os.ReadFile(h.SecretFile)
-	secret := strings.TrimSpace(string(content))
-	if err != nil || secret == "" {
+	secret, err := readWebhookSecret(h.SecretFile)
+	if err != nil {
 		http.Error(w, "this server cannot read its --forge-webhook-secret", http.StatusInternalServerError)
 		return
 	}
@@ -58,6 +58,15 @@ func (h *WebhookHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
+}
+
+func readWebhookSecret(file string) (string, error) {
+	content, err := os.ReadFile(file)
+	secret := strings.TrimSpace(string(content))
+	if err == nil && secret == "" {
+		err = fmt.Errorf("%s is empty", file)
+	}
+	return secret, err
 }
 
 // hasValidSecret reports whether the sender knows the secret. GitLab sends the secret in a header, Azure DevOps sends

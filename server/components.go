@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -148,7 +149,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.checkUIURL(); err != nil {
+	if err := cmp.Or(cfg.checkUIURL(), cfg.checkWebhookURL()); err != nil {
 		return nil, err
 	}
 	alertHosts, err := cfg.alertHosts()
@@ -306,6 +307,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Kubeconfig:  s.kubeconfig,
 		LocalTokens: &auth.LocalTokens{},
 		Alerts:      s.alerts,
+		AddWebhooks: s.addWebhooks,
 	})
 	s.audit = audit.New(filepath.Join(s.cfg.DataDir, "audit"), s.log)
 	s.requestPoll = s.handlePolls()
@@ -321,6 +323,8 @@ func (s *server) addMembership() {
 		NonVoter: s.cfg.NonVoter,
 		Endpoint: s.podEndpoint,
 		UIURL:    s.cfg.UIURL,
+
+		WebhookURL: s.cfg.ForgeHookURL,
 	})
 	s.gate = join.NewGate(join.Config{
 		HasClusterKey: s.peers.HasClusterKey,
@@ -378,8 +382,8 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 
 // newLoader returns a Loader with this server's settings and an empty cache.
 func (c Config) newLoader() *load.Loader {
-	settings := &load.Server{Key: c.Key, UIHost: hosts.UIName(c.UIURL), Repository: c.Git.Repo}
-	settings.NoPreviews = c.whyNoPreviews()
+	settings := &load.Server{Key: c.Key, UIHost: hosts.RoutedName(c.UIURL), Repository: c.Git.Repo}
+	settings.NoPreviews, settings.WebhookHost = c.whyNoPreviews(), hosts.RoutedName(c.ForgeHookURL)
 	return &load.Loader{Program: c.Program, Minimum: c.minimum, Server: settings}
 }
 

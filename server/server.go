@@ -59,6 +59,7 @@ type Config struct {
 	// Settings for the forge, all optional. See docs/guides/pull-requests.md.
 	ForgeToken      string // file with the forge's API token
 	ForgeHookSecret string // file with the secret that authenticates the forge's webhooks
+	ForgeHookURL    string // where routers serve that webhook, or ""
 	Webhooks        string // file of webhooks to call when a commit's rollout ends; see notify.ReadWebhooks
 	ForgeURL        string // see forge.Access.Trusted
 	AllowPreviews   bool   // see docs/guides/previews.md
@@ -147,7 +148,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 		serve,                          // serves the API, agents and other servers on one port
 		serveAdmin,                     // the admin socket, for commands on this host
 		s.members.MaintainMembership,   // keeps this server a member of the cluster
-		s.members.RecordUIURL,          // tells routers and alerts the web UI's URL
+		s.members.RecordPublicURLs,     // tells routers and alerts the URLs of the web UI and the webhook
 		s.trust.Run,                    // follows the cluster's CA
 		s.heartbeats.Run,               // forwards nodes' heartbeats to the leader
 		s.catchUp,                      // catches up with the leader, then maintains the kubeconfig

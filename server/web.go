@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -30,7 +31,7 @@ func (s *server) httpServer() *http.Server {
 	handler := http.NewServeMux()
 	handler.Handle("/", s.api)
 	if s.cfg.ForgeHookSecret != "" {
-		handler.Handle("POST /hooks/forge",
+		handler.Handle("POST "+hosts.WebhookPath,
 			&forge.WebhookHandler{SecretFile: s.cfg.ForgeHookSecret, RequestPoll: s.requestPoll})
 	}
 	if s.cfg.Git.Repo == gitsync.OwnRepository {

@@ -155,15 +155,15 @@ func hostsOfNamespace(t *hostTracker, c state.Change[*corev1.Namespace]) []strin
 	return slices.Collect(hosts.GatewayKeys(t.store.View()))
 }
 
-// hostsOfServer maps a change of the web UI's URL on one server to the hosts of all such URLs, since another server may
-// now decide.
+// hostsOfServer maps a change of one server's public URLs to the hosts of all such URLs, since another server may now
+// decide.
 func hostsOfServer(t *hostTracker, c state.Change[*object.Server]) []string {
-	if !changesUIURL(c) {
+	if !changesPublicURLs(c) {
 		return nil
 	}
-	keys := slices.Concat(hosts.UIKeys(uiURLOf(c.Old)), hosts.UIKeys(uiURLOf(c.New)))
+	keys := slices.Concat(publicURLsOf(c.Old).Keys(), publicURLsOf(c.New).Keys())
 	for server := range state.List[*object.Server](t.store.View(), "") {
-		keys = append(keys, hosts.UIKeys(server.Spec.UIURL)...)
+		keys = append(keys, publicURLsOf(server).Keys()...)
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
@@ -190,14 +190,16 @@ func allHosts[T object.Object](t *hostTracker, c state.Change[T]) []string {
 	return slices.Collect(hosts.Keys(t.store.View()))
 }
 
-func changesUIURL(c state.Change[*object.Server]) bool { return uiURLOf(c.Old) != uiURLOf(c.New) }
+func changesPublicURLs(c state.Change[*object.Server]) bool {
+	return publicURLsOf(c.Old) != publicURLsOf(c.New)
+}
 
-// uiURLOf returns the web UI's URL on a server, which may be nil.
-func uiURLOf(server *object.Server) string {
+// publicURLsOf returns the URLs of a server, which may be nil.
+func publicURLsOf(server *object.Server) hosts.PublicURLs {
 	if server == nil {
-		return ""
+		return hosts.PublicURLs{}
 	}
-	return server.Spec.UIURL
+	return hosts.PublicURLs{UI: server.Spec.UIURL, Webhook: server.Spec.WebhookURL}
 }
 
 func hostRefs(keys []string) (refs []nodeproto.NetworkRef) {

@@ -97,7 +97,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, routersIf(h, changesIngressSecrets)))
 	g.Go(notifier(ctx, h, routersIf(h, changesGatewaySecrets)))
 	g.Go(notifier(ctx, h, routersIf(h, changesSettings)))
-	g.Go(notifier(ctx, h, routersIf(h, changesUIURL)))
+	g.Go(notifier(ctx, h, routersIf(h, changesPublicURLs)))
 	g.Go(notifier(ctx, h, routersIf(h, anyChange[*networkingv1.IngressClass])))
 	g.Go(notifier(ctx, h, routersIf(h, anyChange[*gatewayv1.ReferenceGrant])))
 	g.Go(notifier(ctx, h, routersIf(h, anyChange[*traefikapi.IngressRoute])))

@@ -38,10 +38,8 @@ func changesSettings(c state.Change[*object.Cluster]) bool { return !c.StatusOnl
 // isRouterSecret reports whether routers may need the changed Secret.
 func (h *Handler) isRouterSecret(c state.Change[*corev1.Secret]) bool {
 	view, key := h.Store.View(), keyOf(c)
-	if ui, ok := hosts.UISecret(view); ok && ui == key {
-		return true
-	}
-	return slices.Contains(hosts.TraefikSecrets(view), key) ||
+	return slices.Contains(hosts.PublicURLsOf(view).Secrets(), key) ||
+		slices.Contains(hosts.TraefikSecrets(view), key) ||
 		hasAny(state.ListBy(view, tables.IngressesBySecret, key.String())) ||
 		hasAny(state.ListBy(view, tables.GatewaysBySecret, key.String()))
 }

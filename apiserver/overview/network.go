@@ -128,7 +128,7 @@ func (v *Viewer) hosts(app string) (all []Host) {
 
 // hostsOfUI returns the web UI's own host, if routers serve it. As in package health, it belongs to the UI's Service.
 func (v *Viewer) hostsOfUI(app string) []Host {
-	name := hosts.UIName(hosts.UIURL(v.Objects.View))
+	name := hosts.RoutedName(hosts.UIURL(v.Objects.View))
 	service, ok := get[*corev1.Service](v.Objects, object.UINamespace, object.UIService)
 	if !ok || name == "" || !v.Objects.belongsTo(app)(health.RefOf(service)) {
 		return nil

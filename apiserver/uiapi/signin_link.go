@@ -65,7 +65,7 @@ func (h *Handler) ServeLink(w http.ResponseWriter, r *http.Request) error {
 // PublicURLProblem returns why routers cannot serve a public URL yet, or "".
 func PublicURLProblem(r state.Reader, publicURL string) string {
 	switch {
-	case hosts.UIName(publicURL) == "" || tables.Level(r) >= object.HealthLevel:
+	case hosts.RoutedName(publicURL) == "" || tables.Level(r) >= object.HealthLevel:
 		return ""
 	case tables.Cluster(r) == nil:
 		return "--ui-url does not work until the cluster has started from its repository"

@@ -21,7 +21,7 @@ func Groups() []Group {
 		{"Deploy", "plan wait revert secret restart", "lint run set update lock render"},
 		{"Look", "status ps logs get describe history exec open", "health events top hosts port-forward blame diff"},
 		{"Protect data", "backup drill", "snapshot alerts"},
-		{"Manage machines", "agent server token node", "user ca reset cleanup version completion help"},
+		{"Manage machines", "agent server token node", "user webhook ca reset cleanup version completion help"},
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 
 // Get returns the Host whose ingress.Host.Key is key, or false if there is none.
 func Get(r state.Reader, key string) (*ingress.Host, bool) {
-	if host, ok := uiHost(r, key); ok {
+	if host, ok := PublicURLsOf(r).host(key); ok {
 		return host, true
 	}
 	name := ingress.NameOf(key)
@@ -40,7 +40,7 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 
 // Keys yields the key of every Host once. It may also yield keys for which Get finds no Host.
 func Keys(r state.Reader) iter.Seq[string] {
-	keys := UIKeys(UIURL(r))
+	keys := PublicURLsOf(r).Keys()
 	for _, ing := range servedIngresses(r) {
 		keys = append(keys, rules.Keys(ing)...)
 	}
@@ -174,10 +174,7 @@ func RouterSecrets(r state.Reader, node string) (keys []state.Key) {
 			keys = append(keys, state.Key{Namespace: ing.Namespace, Name: name})
 		}
 	}
-	keys = slices.Concat(keys, gatewaySecrets(r), TraefikSecrets(r))
-	if secret, ok := UISecret(r); ok {
-		keys = append(keys, secret)
-	}
+	keys = slices.Concat(keys, gatewaySecrets(r), TraefikSecrets(r), PublicURLsOf(r).Secrets())
 	slices.SortFunc(keys, state.Key.Compare)
 	return slices.Compact(keys)
 }

@@ -103,7 +103,8 @@ func TestVariableOfWaitChoosesNoCommitForOtherCommands(t *testing.T) {
 func TestCommandsThatReadAClusterHaveTheSameFlagsToFindIt(t *testing.T) {
 	for _, cmd := range visibleTree(root()) {
 		has := func(name string) bool { return cmd.Flag(name) != nil }
-		asksAServer := has("data-dir") && has("output") && cmd.Name() != "now" && cmd.Name() != "test"
+		acts := slices.Contains([]string{"now", "test", "add"}, cmd.Name())
+		asksAServer := has("data-dir") && has("output") && !acts
 		if has("kubeconfig") && !has("data-dir") || asksAServer && !has("kubeconfig") {
 			t.Errorf("%s lacks --kubeconfig or --data-dir", cmd.CommandPath())
 		}

@@ -21,6 +21,7 @@ var managementSummaries = map[string]string{
 	"reset":    "Reset a stopped server's store, keeping volumes and containers",
 	"user":     "Manage user credentials",
 	"alerts":   "List alerts, and test their receivers",
+	"webhook":  "Let the Git host tell the cluster about each push",
 }
 
 // linuxOnlyStubs returns a stub for each cluster management command. Each stub accepts any flags and arguments, and

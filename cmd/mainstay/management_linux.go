@@ -11,7 +11,7 @@ import (
 func managementCommands() []*cobra.Command {
 	return []*cobra.Command{
 		upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(), resetCommand(),
-		drillCommand(), cleanupCommand(), userCommand(), alertsCommand(),
+		drillCommand(), cleanupCommand(), userCommand(), alertsCommand(), webhookCommand(),
 		routerCommand(), fallbackDNSCommand(), wireGuardCommand(),
 	}
 }

@@ -158,6 +158,8 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.ForgeHookSecret, "forge-webhook-secret", "",
 		"`FILE` with the secret for the Git host's webhooks to /hooks/forge, which trigger an immediate sync")
 	command.AddFlagAlias(f, "forge-webhook-secret", "forge-hook-secret")
+	f.StringVar(&cfg.ForgeHookURL, "forge-webhook-url", "",
+		"public `URL` at which routers serve that webhook, such as https://hooks.example.com")
 	f.StringVar(&cfg.Webhooks, "webhooks", "",
 		"`FILE` with webhooks for commits' results and alerts, one per line: \"json URL SECRET\" or \"slack URL\"")
 	f.StringSliceVar(&cfg.AlertHosts, "alert-hosts", nil,

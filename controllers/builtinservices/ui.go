@@ -18,23 +18,24 @@ var (
 	uiLabels = map[string]string{"component": "web-ui", "provider": "mainstay"}
 )
 
-// reconcileUI keeps the web UI's Service for as long as routers serve the UI. It is headless, since only routers use
-// it.
+// reconcileUI keeps the servers' Service for as long as routers serve the web UI or the webhook. It is headless, since
+// only routers use it.
 func reconcileUI(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error) {
-	publicURL := hosts.UIURL(tx)
-	if hosts.UIName(publicURL) == "" {
+	urls := hosts.PublicURLsOf(tx)
+	if len(urls.Names()) == 0 {
 		deleteUIService(tx)
 		return 0, nil
 	}
-	servers := uiEndpoints(tx, publicURL)
+	servers := uiEndpoints(tx, urls)
 	svc := newService(uiKey, uiLabels, corev1.ClusterIPNone)
 	svc.Spec.Ports = httpsPorts(servers)
 	syncService(tx, svc, serverSlices(uiKey, servers))
 	return 0, nil
 }
 
-// uiEndpoints returns the addresses at which routers reach the servers that have this public URL, sorted.
-func uiEndpoints(r state.Reader, publicURL string) (all []netip.AddrPort) {
+// uiEndpoints returns the addresses at which routers reach the servers that have the web UI's URL, or else the
+// webhook's, sorted.
+func uiEndpoints(r state.Reader, urls hosts.PublicURLs) (all []netip.AddrPort) {
 	for s := range state.List[*object.Server](r, "") {
 		// Routers use the host's network, so they reach a server on loopback. Its address for Pods exists only while
 		// a Pod runs.
@@ -42,7 +43,11 @@ func uiEndpoints(r state.Reader, publicURL string) (all []netip.AddrPort) {
 		if err != nil || !addr.Addr().IsLoopback() {
 			addr, err = netip.ParseAddrPort(s.Spec.Endpoint)
 		}
-		if err == nil && s.Spec.UIURL == publicURL && !Unreachable(s) {
+		hasURL := s.Spec.UIURL == urls.UI
+		if hosts.RoutedName(urls.UI) == "" {
+			hasURL = s.Spec.WebhookURL == urls.Webhook
+		}
+		if err == nil && hasURL && !Unreachable(s) {
 			all = append(all, addr)
 		}
 	}

@@ -54,6 +54,7 @@ func (s *Site) gitea(mux *http.ServeMux) {
 }
 
 func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen int, states ...string) {
+	s.webhookRoutes(mux, repo+"/hooks")
 	mux.HandleFunc("GET "+repo+"/pulls", func(w http.ResponseWriter, r *http.Request) {
 		values := []object{}
 		for _, p := range pageOf(w, r, s.openPulls()) {
@@ -132,6 +133,7 @@ func (s *Site) gitlab(mux *http.ServeMux) {
 		writeJSON(w, http.StatusOK, values)
 	})
 	mux.HandleFunc("GET "+project+"/repository/commits/{commit}/statuses", s.serveGitLabStatuses)
+	s.webhookRoutes(mux, project+"/hooks")
 	mux.HandleFunc("GET "+project+"/pipelines", s.servePipelines)
 	mux.HandleFunc("GET "+project+"/merge_requests/{pull}/pipelines", s.servePipelines)
 	mux.HandleFunc("GET "+notes, func(w http.ResponseWriter, r *http.Request) {

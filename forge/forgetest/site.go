@@ -33,6 +33,7 @@ type Site struct {
 	checks     []Check
 	pullChecks []PullCheck
 	runs       []Run
+	webhooks   map[int]Webhook // by ID
 	calls      []string
 	token      string // the expected Authorization header
 	counted    int    // calls that count for GitHub's rate limit
@@ -102,6 +103,7 @@ func NewSiteAt(t testing.TB, kind, webURL, root string) *Site {
 	t.Helper()
 	d := dialects[kind]
 	s := &Site{t: t, Repository: forge.ResolveAddress(webURL, "", ""), headPipelines: map[int]*Pipeline{}}
+	s.webhooks = map[int]Webhook{}
 	s.server = httptest.NewServer(http.StripPrefix(root, s.handler(d.routes)))
 	t.Cleanup(s.server.Close)
 	s.Access = &forge.Access{

@@ -155,6 +155,9 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 			p.Message = rest.Truncate(message, maxMessageLen)
 		})
 	}
+	if p.Deployed == nil && r.repositories[p.Submodule].listed[p.Pull].needsLabel {
+		return record(object.PreviewWaiting, "", needsLabelMessage)
+	}
 	if why := whyWaiting(r.store.View(), p, &r.templateOf(p).Spec); why != "" {
 		return record(object.PreviewWaiting, "", why)
 	}
@@ -171,7 +174,7 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 
 // whyWaiting says why a new preview cannot start yet, or returns "".
 func whyWaiting(r state.Reader, p *object.Preview, spec *object.PreviewsSpec) string {
-	switch noPlace := whyNoPlace(tables.Cluster(r).Status.Previews, p, spec); {
+	switch noPlace := whyNoPlace(tables.Cluster(r).Status.Previews, spec); {
 	case p.Deployed != nil:
 	case noPlace != "":
 		return noPlace

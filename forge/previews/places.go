@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// failureGrace is how long after a push a failed preview keeps its place, so that its author can look at its containers.
+// failureGrace is how long after a push a failed preview keeps its place, so that its author can inspect it.
 const failureGrace = time.Hour
 
 // updateRequest records since when a pull request asks for a place. A push does not send it to the end of the line.
@@ -39,11 +39,11 @@ func inOrderOfRequest(all []object.Preview) []object.Preview {
 	return all
 }
 
-// whyNoPlace says why a preview that is not deployed gets no place, or returns "".
-func whyNoPlace(all []object.Preview, p *object.Preview, spec *object.PreviewsSpec) string {
-	if p.RequestedAt.IsZero() {
-		return "a bot has opened this pull request: add the label " + forge.PreviewLabel + " to start it"
-	}
+// needsLabelMessage is that of a bot's preview which nobody has asked for.
+const needsLabelMessage = "a bot has opened this pull request: add the label " + forge.PreviewLabel + " to start it"
+
+// whyNoPlace says why a project can have no further preview, or returns "".
+func whyNoPlace(all []object.Preview, spec *object.PreviewsSpec) string {
 	var holders []string
 	for _, other := range slices.Backward(all) {
 		if other.Deployed != nil && object.PreviewedProject(other.Namespace) == spec.Project {
@@ -53,7 +53,8 @@ func whyNoPlace(all []object.Preview, p *object.Preview, spec *object.PreviewsSp
 	if len(holders) < spec.Max {
 		return ""
 	}
-	const text = "spec.previews.max allows only %d at a time: close one of the pull requests %s, or give it the label %s"
+	const text = "spec.previews.max allows only %d at a time: " +
+		"close one of the pull requests %s, or give it the label %s"
 	return fmt.Sprintf(text, spec.Max, display.FirstNames(holders, 10), forge.NoPreviewLabel)
 }
 
@@ -67,7 +68,7 @@ func (w wanted) makeRoom(r state.Reader, all []object.Preview, now time.Time) {
 			case object.PreviewedProject(p.Namespace) != spec.Project || isOver(p):
 			case p.Deployed != nil:
 				holders, excess = append(holders, p), excess+1
-			case !p.RequestedAt.IsZero() && p.Inputs == "":
+			case !w.open[p.Pull].needsLabel && p.Inputs == "":
 				excess++
 			}
 		}

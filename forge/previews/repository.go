@@ -24,6 +24,8 @@ type repository struct {
 	pulls *gitsync.Pulls
 	open  forge.PullLister
 	head  plumbing.Hash // of its branch, at the last poll
+
+	listed map[int]openPull // at the last poll
 }
 
 func (r *repository) close() {

@@ -88,6 +88,8 @@ func (r *runner) poll(ctx context.Context, view state.Reader, want wanted) error
 	if want.open, err = repository.list(ctx, host); err != nil {
 		return err
 	}
+	repository.listed = want.open
+	want.recordsRequests = tables.Level(view) >= object.PreviewRequestsLevel
 	if err := r.track(ctx, want); err != nil {
 		return err
 	}
@@ -157,6 +159,8 @@ type wanted struct {
 	submodule string
 	open      map[int]openPull
 	isUnknown bool // the Git host cannot be asked, so specs and open are empty
+
+	recordsRequests bool // the storage format has Preview.RequestedAt
 }
 
 // records updates the records, and adds the missing ones. The newest pull request comes first.
@@ -200,11 +204,11 @@ func (w wanted) advance(p *object.Preview, now time.Time) {
 	default:
 		p.Branch = pull.branch // it may have been renamed
 	}
-	if !w.isUnknown {
+	if w.recordsRequests {
 		updateRequest(p, pull, now)
 	}
-	hasLifetime := !isOver(p) && (p.Deployed != nil || !p.RequestedAt.IsZero())
-	if hasLifetime && now.Sub(p.PushedAt.Time) > lifetime {
+	hasLifetime := p.Deployed != nil || isOpen && !pull.needsLabel
+	if hasLifetime && !isOver(p) && now.Sub(p.PushedAt.Time) > lifetime {
 		expire(p, "nothing was pushed for a week: push to start it again")
 	}
 }

@@ -44,6 +44,7 @@ func TestManyPullRequestsDisplaceNoPreview(t *testing.T) {
 func TestPreviewExpiresWhileTheGitHostRefusesTheToken(t *testing.T) {
 	start := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	all := wanted{specs: shop, open: map[int]openPull{7: {branch: "feature", head: "a"}}}.records(nil, start)
+	all[0].Deployed = &object.DeployedPreview{}
 	for _, step := range []struct {
 		days int
 		want object.PreviewPhase
@@ -59,9 +60,10 @@ func TestLabelStartsThePreviewOfABotsOldPullRequest(t *testing.T) {
 	var all []object.Preview
 	for i, needsLabel := range []bool{true, true, false} {
 		want := wanted{specs: shop, open: map[int]openPull{7: {branch: "bump", head: "a", needsLabel: needsLabel}}}
+		want.recordsRequests = true
 		all = want.records(all, start.AddDate(0, i, 0))
-		if why := whyNoPlace(all, &all[0], new(shop[0].WithDefaults())); isOver(&all[0]) || needsLabel != (why != "") {
-			t.Errorf("month %d: got %+v, which waits because %q", i, all, why)
+		if isOver(&all[0]) || all[0].RequestedAt.IsZero() != needsLabel {
+			t.Errorf("month %d: got %+v", i, all)
 		}
 	}
 }

@@ -39,7 +39,9 @@ func firstIn(results []object.CheckResult, states ...object.CheckState) object.C
 // Counted returns the runs that count for the branch: the latest of each source.
 func (b Branch) Counted(runs []Run) []Run {
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !b.has(r) })
-	slices.SortFunc(runs, func(a, b Run) int { return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(b.ID, a.ID)) })
+	slices.SortFunc(runs, func(a, b Run) int {
+		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(b.ID, a.ID))
+	})
 	return slices.CompactFunc(runs, func(a, b Run) bool { return a.Source == b.Source })
 }
 

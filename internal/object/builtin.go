@@ -14,11 +14,13 @@ const (
 	DNSService          = "kube-dns"
 )
 
-// The objects with which routers serve the web UI under its host name.
+// The objects with which routers serve the web UI and the Git host's webhook under their host names.
 const (
 	UINamespace = metav1.NamespaceSystem
 	UIService   = "mainstay-ui"     // built in; its endpoints are the servers
 	UISecret    = "mainstay-ui-tls" // the certificate, from Git or from the ACME CA
+
+	WebhookSecret = "mainstay-webhook-tls" // the certificate of the webhook's host, unless that is the web UI's
 )
 
 // DNSServiceAddress returns the DNS Service's cluster IP: the tenth address of the Service CIDR, as is usual in

@@ -81,7 +81,12 @@ type ServerSpec struct {
 	NonVoter bool `json:"nonVoter,omitempty"`
 	// UIURL is the public URL of the web UI, from the server's flags. It is empty below HealthLevel.
 	UIURL string `json:"uiURL,omitempty"`
+	// WebhookURL is the public URL of the Git host's webhook, from the server's flags. It is empty below WebhookLevel.
+	WebhookURL string `json:"webhookURL,omitempty"`
 }
+
+// WebhookLevel added ServerSpec.WebhookURL.
+const WebhookLevel = 10
 
 // Role returns Voter, NonVoter, or Pending until the server is a member.
 func (s *Server) Role() string {

@@ -18,6 +18,9 @@ const PreviewsLevel = 9
 // PreviewsListLevel allowed several entries in spec.previews.
 const PreviewsListLevel = 10
 
+// PreviewRequestsLevel added Preview.RequestedAt.
+const PreviewRequestsLevel = 10
+
 // PreviewLabel marks the objects and the Pods of a preview. Its value is Preview.Instance. See SettingsOf.
 const PreviewLabel = "mainstay.dev/preview"
 

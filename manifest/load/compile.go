@@ -41,8 +41,8 @@ func (l *Loader) stagesFor(t manifest.Decoded) (s stages) {
 	s.resolver.KeepsStages = l.Survey
 	s.resolver.Rules = celrules.NewProcess(cmp.Or(l.Program, child.Self), cmp.Or(l.ruleTime, celrules.MaxTime))
 	s.checks = check.Checks()
-	if l.Server != nil && l.Server.UIHost != "" {
-		s.checks = append(s.checks, func(c *manifest.Compilation) { check.UIHost(c, l.Server.UIHost) })
+	if l.Server != nil {
+		s.checks = append(s.checks, l.Server.checkHosts)
 	}
 	if !l.Part {
 		s.checks = append(s.checks, check.Previews(cmp.Or(l.Server, &Server{}).NoPreviews))
@@ -151,4 +151,13 @@ func (r *result) publish() {
 		}
 	}
 	r.useComposeTerms()
+}
+
+func (s *Server) checkHosts(c *manifest.Compilation) {
+	if s.UIHost != "" {
+		check.ReservedHost(c, s.UIHost, "the web UI", "--ui-url")
+	}
+	if s.WebhookHost != "" && s.WebhookHost != s.UIHost {
+		check.ReservedHost(c, s.WebhookHost, "the Git host's webhook", "--forge-webhook-url")
+	}
 }

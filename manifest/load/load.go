@@ -106,6 +106,8 @@ type Server struct {
 	// Repository is the address of the repository that the server follows. It counts like spec.repositoryURLs.
 	Repository string
 	UIHost     string // the host name under which routers serve the web UI, or ""
+	// WebhookHost is the host name under which routers serve the Git host's webhook, or "".
+	WebhookHost string
 	// NoPreviews says why the server runs no previews, or is "".
 	NoPreviews string
 }

@@ -17,10 +17,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// newUIRouter returns a router for manifests in a cluster whose web UI is at ops.w.test.
+// newUIRouter returns a router for manifests in a cluster whose web UI is at ops.w.test, and its webhook at
+// hooks.w.test.
 func newUIRouter(t *testing.T, manifests ...string) *manifestRouter {
 	server := &object.Server{ObjectMeta: metav1.ObjectMeta{Name: "s1"}}
-	server.Spec.UIURL = "https://ops.w.test/ui/"
+	server.Spec.UIURL, server.Spec.WebhookURL = "https://ops.w.test/ui/", "https://hooks.w.test/hooks/forge"
 	d := newManifestRouterWith(t, []object.Object{server}, manifests...)
 	for _, host := range d.update.Hosts { // the Services of this fixture are all alike
 		for _, rule := range host.Rules {
@@ -51,6 +52,22 @@ func TestUIHostForwardsOnlyUI(t *testing.T) {
 	got := d.send(fromOutside, "GET 443 ops.w.test /ui/", "Authorization: Bearer token", "Cookie: a=b").Header()
 	if got.Get("Got-Authorization") != "" || got.Get("Got-Cookie") != "a=b" {
 		t.Errorf("the servers get %v, want the cookie but no token", got)
+	}
+}
+
+func TestP14WebhookHostForwardsOnlyTheWebhook(t *testing.T) {
+	d := newUIRouter(t, ingressOf("wildcard", "*.w.test", "/", "tls"))
+	for request, want := range map[string]int{
+		"POST 443 hooks.w.test /hooks/forge":           http.StatusOK,
+		"GET 443 hooks.w.test /hooks/forge":            http.StatusNotFound,
+		"POST 443 hooks.w.test /hooks/forge/../../api": http.StatusNotFound,
+		"POST 443 hooks.w.test /mainstay/v1/join":      http.StatusNotFound,
+		"GET 443 hooks.w.test /ui/":                    http.StatusNotFound,
+		"POST 443 ops.w.test /hooks/forge":             http.StatusNotFound,
+	} {
+		if got := d.send(fromOutside, request).Code; got != want {
+			t.Errorf("%s: got %d, want %d", request, got, want)
+		}
 	}
 }
 

@@ -55,6 +55,7 @@ type Parts struct {
 	Kubeconfig  *kubeconfig.File
 	LocalTokens *auth.LocalTokens
 	Alerts      *alerts.Service
+	AddWebhooks func(context.Context) ([]WebhookResult, error)
 }
 
 // New returns this process's Server. On the leader, it also handles admin requests that other servers forward.
@@ -102,6 +103,7 @@ func (s *Server) newHandler() http.Handler {
 		"POST /alerts/test":                 withParam("name", peers.Handle(s.Peers, "test-alerts", s.Alerts.Test)),
 		"POST /backups/{namespace}/{claim}": s.requestBackup,
 		"GET /backups/{namespace}/{claim}/{request}": s.backupProgress,
+		"POST /webhooks":         s.addWebhooks,
 		"GET /servers":           s.listServers,
 		"DELETE /servers/{name}": s.removeServer,
 		"POST /transfer":         s.requestTransfer,

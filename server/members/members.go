@@ -47,6 +47,8 @@ type Config struct {
 	NonVoter bool
 	Endpoint string // host:port at which Pods reach this server, or ""; ServePodsAt can set it later
 	UIURL    string // the web UI's public URL, or ""
+
+	WebhookURL string // the public URL of the Git host's webhook, or ""
 }
 
 // New returns this server's Members, and registers the handlers for other servers' membership requests.

@@ -34,6 +34,8 @@ type announcement struct {
 	Level    int    `json:"level"`
 	NonVoter bool   `json:"nonVoter,omitempty"`
 	UIURL    string `json:"uiURL,omitempty"`
+
+	WebhookURL string `json:"webhookURL,omitempty"`
 }
 
 func (m *Members) announcement() announcement {
@@ -45,6 +47,8 @@ func (m *Members) announcement() announcement {
 		Level:    m.Level,
 		NonVoter: m.NonVoter,
 		UIURL:    m.UIURL,
+
+		WebhookURL: m.WebhookURL,
 	}
 }
 
@@ -55,7 +59,9 @@ func (a announcement) spec(r state.Reader) object.ServerSpec {
 		Endpoint: a.Endpoint,
 		Version:  a.Version,
 		Level:    a.Level,
-		UIURL:    recordableUIURL(r, a.UIURL),
+		UIURL:    recordableURL(r, object.HealthLevel, a.UIURL),
+
+		WebhookURL: recordableURL(r, object.WebhookLevel, a.WebhookURL),
 	}
 }
 

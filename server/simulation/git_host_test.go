@@ -54,7 +54,8 @@ func TestIdleClusterStaysFarBelowGitHubsRateLimit(t *testing.T) {
 		c.awaitPhase(object.RevisionConverged)
 		c.sites, c.poll = sites, 15*time.Second
 		c.restartWith(nil)
-		c.edit("mainstay.yaml", "follow:", "checks: [test], previews: {project: blog, domain: test.example.com}, follow:")
+		const settings = "checks: [test], previews: {project: blog, domain: test.example.com}, "
+		c.edit("mainstay.yaml", "follow:", settings+"follow:")
 		c.commit("checks and previews")
 		runCI("", c.git.head.String(), "success")
 		for _, a := range apps {

@@ -125,7 +125,7 @@ func writeRandom(b *testing.B, name string, size int) {
 }
 
 // serveRepository serves the repository to the host over HTTP, and returns its URL.
-func (c *cluster) serveRepository(b *testing.B) string {
+func (c *cluster) serveRepository(b testing.TB) string {
 	server := httptest.NewUnstartedServer(&cgi.Handler{
 		Path: filepath.Join(c.git(b, "--exec-path"), "git-http-backend"),
 		Env:  []string{"GIT_PROJECT_ROOT=" + c.repo, "GIT_HTTP_EXPORT_ALL=1"},

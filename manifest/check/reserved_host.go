@@ -11,13 +11,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
-// UIHost reports objects that name the web UI's host, whose rules routers would ignore, or that take its ports.
-func UIHost(c *manifest.Compilation, host string) {
-	reserveWebPorts(c, "the web UI")
+// ReservedHost reports objects that name a host of the servers, whose rules routers would ignore, or that take its
+// ports. purpose says what the host serves, and flag is the one that sets it.
+func ReservedHost(c *manifest.Compilation, host, purpose, flag string) {
+	reserveWebPorts(c, purpose)
 	for _, d := range c.All {
 		for _, field := range hostFields(d.Object)[host] {
 			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, field,
-				"the servers reserve %s for the web UI: use another host, or change --ui-url", host))
+				"the servers reserve %s for %s: use another host, or change %s", host, purpose, flag))
 		}
 	}
 }
