@@ -42,6 +42,9 @@ func inOrderOfRequest(all []object.Preview) []object.Preview {
 // needsLabelMessage is that of a bot's preview which nobody has asked for.
 const needsLabelMessage = "a bot has opened this pull request: add the label " + forge.PreviewLabel + " to start it"
 
+// declinedMessage is that of a preview which a label has ended.
+const declinedMessage = "this pull request has the label " + forge.NoPreviewLabel
+
 // whyNoPlace says why a project can have no further preview, or returns "".
 func whyNoPlace(all []object.Preview, spec *object.PreviewsSpec) string {
 	var holders []string
@@ -88,16 +91,17 @@ func (w wanted) whyDispensable(r state.Reader, p *object.Preview, now time.Time)
 	case w.open[p.Pull].needsLabel:
 		return yields + ": add the label " + forge.PreviewLabel + ", and push to start it again"
 	case p.Phase != object.PreviewFailed:
-	case now.Sub(p.PushedAt.Time) > failureGrace || !runsContainer(r, p.Namespace):
+	case now.Sub(p.PushedAt.Time) > failureGrace || !hasContainer(r, p.Namespace):
 		return "it had failed, and " + yields + ": push to start it again\n" + p.Message
 	}
 	return ""
 }
 
-func runsContainer(r state.Reader, namespace string) bool {
-	isRunning := func(s corev1.ContainerStatus) bool { return s.State.Running != nil }
+// hasContainer also counts a container that has crashed, whose log the author may need.
+func hasContainer(r state.Reader, namespace string) bool {
+	exists := func(s corev1.ContainerStatus) bool { return s.ContainerID != "" }
 	for pod := range state.List[*corev1.Pod](r, namespace) {
-		if slices.ContainsFunc(pod.Status.ContainerStatuses, isRunning) {
+		if slices.ContainsFunc(pod.Status.ContainerStatuses, exists) {
 			return true
 		}
 	}

@@ -27,8 +27,8 @@ func (r *runner) postStatuses(ctx context.Context) error {
 		isPending := func(sent forge.CommitStatus) bool {
 			return sent.Pull.Number == p.Pull && sent.Context == next.Context && sent.State == forge.Pending
 		}
-		isLive := !isOver(&p) && p.Phase != object.PreviewWaiting
-		if isLive || slices.ContainsFunc(slices.Collect(maps.Keys(r.statuses.Sent)), isPending) {
+		isLive, isDeclined := !isOver(&p) && p.Phase != object.PreviewWaiting, p.Message == declinedMessage
+		if isLive || isDeclined || slices.ContainsFunc(slices.Collect(maps.Keys(r.statuses.Sent)), isPending) {
 			all = append(all, next)
 		}
 	}
@@ -45,6 +45,9 @@ func statusOf(p *object.Preview) forge.Status {
 		status.State = forge.Failure
 	case object.PreviewExpired, object.PreviewRemoving:
 		status.State = forge.Stopped
+	}
+	if p.Message == declinedMessage { // so that the label also unblocks a merge
+		status.State, status.Title = forge.Success, "No preview: "+p.Message
 	}
 	return status
 }

@@ -192,12 +192,15 @@ func (w wanted) records(all []object.Preview, now time.Time) []object.Preview {
 
 func (w wanted) advance(p *object.Preview, now time.Time) {
 	pull, isOpen := w.open[p.Pull]
-	isWanted := isOpen && !pull.isDeclined && w.specs.Of(p.Namespace) != nil
+	isWanted := isOpen && w.specs.Of(p.Namespace) != nil
 	switch {
 	case w.isUnknown:
 	case !isWanted || p.Phase == object.PreviewRemoving:
 		p.Phase, p.Message = object.PreviewRemoving, ""
-	case pull.head != "" && pull.head != p.Head:
+	case pull.isDeclined:
+		p.Head = cmp.Or(pull.head, p.Head)
+		expire(p, declinedMessage)
+	case pull.head != "" && (pull.head != p.Head || p.Message == declinedMessage):
 		p.Branch, p.Head = pull.branch, pull.head
 		p.PushedAt, p.Inputs = metav1.NewTime(now.Truncate(time.Second)), ""
 		p.Phase, p.Message = object.PreviewStarting, ""

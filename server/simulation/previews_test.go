@@ -413,9 +413,11 @@ func TestPreviewsGoToPeopleInTheOrderOfAsking(t *testing.T) {
 		failed.expect(object.PreviewExpired, "needed its place")
 		earlier.expect(object.PreviewRunning)
 		first.DeclinesPreview = true
-		first.publish().expectGone()
+		first.publish().expect(object.PreviewExpired, "has the label no-preview")
+		servertest.ExpectTexts(t, "the statuses", fmt.Sprint(c.forge.Recorded().Statuses), "success No preview")
 		later.expect(object.PreviewRunning)
-		bot.expect(object.PreviewWaiting)
+		first.DeclinesPreview = false
+		first.publish().expect(object.PreviewWaiting)
 		c.forge.Close(3)
 		bot.expect(object.PreviewRunning)
 	})
