@@ -47,7 +47,8 @@ func (w *watcher) survey(r state.Reader, checks *health.Checks) *Report {
 func commitItem(r state.Reader) Item {
 	item := Item{Name: "repository"}
 	cluster := tables.Cluster(r)
-	for _, revision := range timeline.Of("", slices.Collect(state.List[*object.Revision](r, ""))) {
+	if revisions := timeline.Of("", slices.Collect(state.List[*object.Revision](r, ""))); len(revisions) > 0 {
+		revision := revisions[0]
 		commit := fmt.Sprintf("commit %s of cluster %s", revision.Name, cluster.Name)
 		if !revision.IsRejectedOrHeld() {
 			for _, pin := range tables.LatestRevision(r).Spec.Pins {
