@@ -45,7 +45,9 @@ func (l *life) loseAgentOf(node string) {
 	if n, ok := state.Get[*corev1.Node](l.view(), state.Key{Name: node}); !ok || !object.NodeReady(n) {
 		leaving = lifeNodes // it has not joined since a rebuild, so it returns with surplus Pods, and any may go
 	}
-	defer l.allowMovesFrom(leaving...)()
+	for _, from := range leaving {
+		defer l.allowMovesFrom(from)()
+	}
 	l.cluster.nodes[node].stop()
 	time.Sleep(6 * time.Minute)
 	l.checkNothingIsDisconnected()
