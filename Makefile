@@ -12,7 +12,7 @@ TOOL := $(GO) run -modfile=hack/tools/go.mod
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
-.PHONY: compile frontend-modules e2e-apps vm-test
+.PHONY: compile frontend-modules e2e-apps vm-test bench-prerequisites
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives age soak chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -228,15 +228,16 @@ vet-systems: ## vet for arm64; type-check the binary's packages for macOS and Wi
 govulncheck: ## list known vulnerabilities in code that the binary calls; needs the internet
 	$(STATIC) GO=$(GO) hack/govulncheck.sh ./cmd/mainstay
 
-bench: ## run the benchmarks; docs/reference/benchmarks.md holds the results and how they were taken
-	hack/prerequisites.sh test
-	hack/prerequisites.sh bench
-	hack/bench.sh
+bench-prerequisites: test-prerequisites
+	@hack/prerequisites.sh bench
+	@hack/current-engine.sh
+	@hack/framework-image.sh
+
+bench: bench-prerequisites ## run the benchmarks, or ONLY=PATTERN; docs/reference/benchmarks.md has results and methods
+	hack/bench.sh '$(ONLY)'
 
 RUNS ?= 3
-bench-compare: ## run the headline benchmarks on BASE=COMMIT and on this tree, and print ratios; ONLY=PATTERN chooses others
-	hack/prerequisites.sh test
-	hack/prerequisites.sh bench
+bench-compare: bench-prerequisites ## run the headline benchmarks on BASE=COMMIT and on this tree, and print ratios; ONLY=PATTERN chooses others
 	hack/bench-compare.sh '$(BASE)' '$(filter-out .,$(ONLY))' $(RUNS)
 
 fuzz: ## fuzz each decoder of untrusted input for a minute

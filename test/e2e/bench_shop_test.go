@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
 const (
@@ -28,8 +30,9 @@ const (
 
 // BenchmarkShop changes a line of examples/shop, which has a migration, a worker, PostgreSQL and backups. It measures
 // the time until the new code responds, and until the command returns: for `docker compose up --build --wait`, and for
-// a commit with `mainstay wait`, in turns on one engine. Compose needs Docker 25 for start_interval.
+// a commit with `mainstay wait`, in turns on one engine.
 func BenchmarkShop(b *testing.B) {
+	testhost.ChooseCurrentEngine(b) // Compose needs Docker 25 for start_interval
 	b.Run("empty", func(b *testing.B) { benchmarkShop(b, "", "") })
 	b.Run("2GB", func(b *testing.B) { benchmarkShop(b, fillShop, touchShop) })
 }

@@ -14,6 +14,9 @@ const engineEnv = "MAINSTAY_TEST_ENGINE"
 // run the one that is installed on this machine, whatever its version.
 func UsesCurrentEngine() bool { return os.Getenv(engineEnv) != "installed" }
 
+// ChooseCurrentEngine makes the hosts of this test run the current engine, whatever the environment says.
+func ChooseCurrentEngine(t testing.TB) { t.Setenv(engineEnv, "current") }
+
 // currentEngineDir returns the directory that hack/current-engine.sh fills.
 func currentEngineDir() string {
 	cache, _ := os.UserCacheDir() // requireEngine reports that the directory is missing
