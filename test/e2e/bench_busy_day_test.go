@@ -19,33 +19,49 @@ const (
 )
 
 // BenchmarkBusyDay pushes a changed line faster than it is rolled out, and then sends heavy traffic. It reports the
-// most containers that the one service has had, and the memory of all processes, also five minutes later.
+// most containers that the one service has had, and the memory of all processes, also five minutes later. Each round
+// has a new cluster, and the worst round counts.
 func BenchmarkBusyDay(b *testing.B) {
+	worst := map[string]float64{"ns/op": 0}
+	for b.Loop() {
+		round := measureBusyDay(b)
+		b.Log(round)
+		for unit, value := range round {
+			worst[unit] = max(worst[unit], value)
+		}
+	}
+	for unit, value := range worst {
+		b.ReportMetric(value, unit)
+	}
+}
+
+// measureBusyDay returns the results of one round, by their units.
+func measureBusyDay(b *testing.B) map[string]float64 {
 	c := newCluster(b, map[string]string{"mainstay.yaml": aCluster})
 	c.buildOrdersImage(b)
 	c.mustDocker(b, "tag", "orders:1", "base:1")
 	c.git(b, "config", "gc.auto", "0")
 	c.up(b)
-	release, containers := 0, 0
-	for b.Loop() {
-		for range busyCommits {
-			release++
-			c.commit(b, "a line", quickBlog("blog", release, "", true))
-			time.Sleep(pushInterval)
-			if release%10 == 0 {
-				containers = max(containers, len(strings.Fields(c.mustDocker(b, "ps", "--all", "--quiet"))))
-			}
+	defer c.stop(b)
+	containers := 0
+	for release := 1; release <= busyCommits; release++ {
+		c.commit(b, "a line", quickBlog("blog", release, "", true))
+		time.Sleep(pushInterval)
+		if release%10 == 0 {
+			containers = max(containers, len(strings.Fields(c.mustDocker(b, "ps", "--all", "--quiet"))))
 		}
-		c.converge(b, c.head(b))
-		rush(c.host.IP.String() + ":80")
 	}
+	c.converge(b, c.head(b))
+	rush(c.host.IP.String() + ":80")
 	all := c.ownProcesses(b)
-	b.ReportMetric(all.memory(b, "RssAnon"), "busy-MiB")
+	busy := all.memory(b, "RssAnon")
 	time.Sleep(recoveryTime)
-	b.ReportMetric(all.memory(b, "RssAnon"), "later-MiB")
-	b.ReportMetric(c.memory(b, "RssAnon"), "up-later-MiB")
-	b.ReportMetric(float64(containers), "containers")
-	b.ReportMetric(0, "ns/op")
+	return map[string]float64{
+		"containers":   float64(containers),
+		"busy-MiB":     busy,
+		"later-MiB":    all.memory(b, "RssAnon"),
+		"up-later-MiB": c.memory(b, "RssAnon"),
+	}
 }
 
 // rush requests the blog as fast as it responds.
