@@ -90,7 +90,7 @@ func pack(t *testing.T, format, bin string) string {
 // sampleFlagsExist checks that each flag of the sample files, also in a comment, is listed in the command's help.
 func sampleFlagsExist(t *testing.T, binary string) {
 	for _, command := range []string{"up", "server", "agent"} {
-		help := run(t, binary, command, "--help")
+		help := run(t, binary, command, "--help", "--verbose")
 		sample := read(t, "examples/"+command+".yaml")
 		flags := regexp.MustCompile(`(?m)^#?([a-z-]+): `).FindAllStringSubmatch(sample, -1)
 		if len(flags) == 0 {

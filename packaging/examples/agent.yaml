@@ -1,6 +1,6 @@
 # Flags of `mainstay agent`, a node that runs Pods. Copy this file to /etc/mainstay/agent.yaml and edit it. Then run:
 #   systemctl enable --now mainstay-agent
-# `mainstay agent --help` lists all flags. The first start needs a join token: put MAINSTAY_TOKEN=... into
+# `mainstay agent --help --verbose` lists all flags. The first start needs a join token: put MAINSTAY_TOKEN=... into
 # /etc/mainstay/agent.env, with mode 600.
 
 # One server of the cluster. The agent discovers the others.

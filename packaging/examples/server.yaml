@@ -1,6 +1,6 @@
 # Flags of `mainstay server`. Copy this file to /etc/mainstay/server.yaml and edit it. Then run:
 #   systemctl enable --now mainstay-server
-# `mainstay server --help` lists all flags. Put secrets such as MAINSTAY_TOKEN and MAINSTAY_GIT_TOKEN into
+# `mainstay server --help --verbose` lists all flags. Put secrets such as MAINSTAY_TOKEN and MAINSTAY_GIT_TOKEN into
 # /etc/mainstay/server.env, with mode 600.
 
 # On the first server: the repository to follow. It is a path, or an https:// or ssh:// URL.

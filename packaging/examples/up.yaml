@@ -1,6 +1,7 @@
 # Flags of `mainstay up`, a cluster on one machine. Copy this file to /etc/mainstay/up.yaml and edit it. Then run:
 #   systemctl enable --now mainstay-up
-# `mainstay up --help` lists all flags. Put secrets such as MAINSTAY_GIT_TOKEN into /etc/mainstay/up.env, with mode 600.
+# `mainstay up --help --verbose` lists all flags. Put secrets such as MAINSTAY_GIT_TOKEN into /etc/mainstay/up.env, with
+# mode 600.
 
 # The repository to follow: a path, or an https:// or ssh:// URL.
 repo: https://git.example.com/ops/deploy.git
