@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	abandonAdvice = regexp.MustCompile("`mainstay (abandon \\w+)`")
+	abandonAdvice = regexp.MustCompile("`mainstay (node abandon \\w+)`")
 	lostAfter     = regexp.MustCompile(`lost the transactions after (\S+Z)`)
 )
 
