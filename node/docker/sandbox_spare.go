@@ -44,7 +44,7 @@ func settingsHash(config container.Config, hostConfig *container.HostConfig) str
 func (sm *sandboxManager) createOrTakeSpare(
 	ctx context.Context, p *corev1.Pod, config *container.Config, hostConfig *container.HostConfig,
 ) (string, error) {
-	id, existing, err := sm.createFromPauseImage(ctx, p, *config, hostConfig)
+	id, existing, err := sm.findOrCreateSandbox(ctx, p, config, hostConfig)
 	if existing == nil || existing.Config.Labels[engine.LabelPrepared] == "" {
 		return id, err
 	}
@@ -58,6 +58,23 @@ func (sm *sandboxManager) createOrTakeSpare(
 	}
 	id, _, err = sm.createFromPauseImage(ctx, p, *config, hostConfig)
 	return id, err
+}
+
+// findOrCreateSandbox is like createFromPauseImage, but first looks for a sandbox if the Pod may have one. The engine
+// needs much longer to refuse a name than to inspect a container.
+func (sm *sandboxManager) findOrCreateSandbox(
+	ctx context.Context, p *corev1.Pod, config *container.Config, hostConfig *container.HostConfig,
+) (id string, existing *container.InspectResponse, err error) {
+	if sm.engine.Cache.HasPod(p.UID) {
+		existing, err := sm.engine.Adopt(ctx, engine.ContainerName(p, engine.SandboxName, 0), config, hostConfig)
+		if err != nil {
+			return "", nil, err
+		}
+		if existing != nil {
+			return existing.ID, existing, nil
+		}
+	}
+	return sm.createFromPauseImage(ctx, p, *config, hostConfig)
 }
 
 // isSpare reports whether a listed container is a prepared sandbox that no Pod has taken.
