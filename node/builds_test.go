@@ -233,6 +233,28 @@ func TestRestartedAgentNeverReportsThatItLacksItsBuiltImages(t *testing.T) {
 	})
 }
 
+// A rollout would stop a Pod for an image that is gone.
+func TestP6DeletedImageIsReportedBeforeTheNextList(t *testing.T) {
+	inBuildCluster(t, func(b *buildCluster) {
+		b.assign("FROM base")
+		b.advance(time.Minute)
+		b.engine.Intercept(func(ctx context.Context, call runtimetest.Call) error {
+			if call.Method == "BuiltImages" {
+				backoff.Sleep(ctx, time.Minute)
+			}
+			return nil
+		})
+		if b.copies()[builtImage] == "" {
+			t.Fatalf("the node lists %v", b.node().Status.Images)
+		}
+		b.engine.RemoveImage(builtImage)
+		b.advance(2 * time.Second)
+		if got := b.copies(); len(got) > 0 {
+			t.Errorf("the node still lists %v", got)
+		}
+	})
+}
+
 func TestDiscardedImageGoesAfterItsPod(t *testing.T) {
 	inBuildCluster(t, func(b *buildCluster) {
 		b.assign("FROM base")

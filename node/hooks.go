@@ -46,9 +46,14 @@ func (all hooks) relisted(number uint64, pods []runtime.Pod) {
 	}
 }
 
-func (all hooks) imagesChanged() {
+// imagesChanged takes an event about images, or one after which anything may have changed.
+func (all hooks) imagesChanged(e runtime.Event) {
+	mayBeRemoval := e.IsRemoval || !e.Images
 	for i := range all {
 		if call := all[i].ImagesChanged; call != nil {
+			call()
+		}
+		if call := all[i].ImagesRemoved; call != nil && mayBeRemoval {
 			call()
 		}
 	}

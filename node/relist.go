@@ -43,7 +43,7 @@ type relister struct {
 	log             *slog.Logger
 	metrics         *metrics
 	wake            wakeup.Signal
-	onImagesChanged func()
+	onImagesChanged func(runtime.Event)
 	awaited         wakeup.Signal // ends the sleep after a relist
 	burst           *rate.Limiter
 
@@ -57,7 +57,7 @@ func newRelister(rt runtime.Runtime, log *slog.Logger, m *metrics) *relister {
 		log:             log,
 		metrics:         m,
 		wake:            wakeup.New(),
-		onImagesChanged: func() {},
+		onImagesChanged: func(runtime.Event) {},
 		awaited:         wakeup.New(),
 		burst:           rate.NewLimiter(1, relistBurst),
 		next:            1,
@@ -140,7 +140,7 @@ func (r *relister) watchEvents(ctx context.Context, onExit func(e runtime.Event,
 				break
 			}
 			if event.UID == "" {
-				r.onImagesChanged()
+				r.onImagesChanged(event)
 			}
 			if event.Images {
 				continue

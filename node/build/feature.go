@@ -40,7 +40,7 @@ func (r *Runner) Feature(node *hook.Node) hook.Feature {
 			Request:  func(req *nodeproto.PodsRequest) { req.Builds = r.Work() },
 			Response: func(resp *nodeproto.PodsResponse) { r.SetWork(resp.Builds) },
 		},
-		Observer: hook.Observer{ImagesChanged: changed.Send},
+		Observer: hook.Observer{ImagesRemoved: changed.Send},
 		Steps:    hook.Steps{Images: r},
 		NodeStatus: func(s *corev1.NodeStatus) {
 			s.DeclaredFeatures = append(s.DeclaredFeatures,

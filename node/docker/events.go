@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/events"
@@ -89,29 +87,12 @@ func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event
 	}
 }
 
-// incomingSettleTime is long enough to start the containers that have waited for an image.
-const incomingSettleTime = 2 * time.Second
-
-// incomingImages postpones the events that the agent causes by naming an image that it has built or copied. They make
-// it list all images, which would slow the engine down during the rollout.
-type incomingImages struct {
-	ids     []string
-	settled <-chan time.Time
-}
-
-func (in *incomingImages) postpones(m events.Message) bool {
-	if m.Action == events.ActionTag && strings.HasPrefix(m.Actor.Attributes["name"], engine.IncomingRepository+":") {
-		in.ids = append(in.ids, m.Actor.ID)
-		in.settled = time.After(incomingSettleTime)
-	}
-	isRenaming := m.Action == events.ActionTag || m.Action == events.ActionUnTag
-	return isRenaming && slices.Contains(in.ids, m.Actor.ID)
-}
-
 // translateEvent translates an event. ours is false if its container does not belong to this cluster.
 func (pl *podLister) translateEvent(m events.Message) (e runtime.Event, ours bool) {
 	if m.Type == events.ImageEventType {
-		return runtime.Event{Images: true}, true
+		pl.engine.Cache.InvalidateImages()
+		isRemoval := m.Action == events.ActionUnTag || m.Action == events.ActionDelete
+		return runtime.Event{Images: true, IsRemoval: isRemoval}, true
 	}
 	e.UID = types.UID(m.Actor.Attributes[engine.LabelUID])
 	if e.UID == "" || m.Actor.Attributes[engine.LabelCluster] != pl.engine.Cluster {

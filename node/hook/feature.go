@@ -45,6 +45,8 @@ type Observer struct {
 	// Relisted gets each list of the engine's Pods, after the workers. A higher number has begun later.
 	Relisted      func(number uint64, pods []runtime.Pod)
 	ImagesChanged func()
+	// ImagesRemoved is like ImagesChanged, but is not called if images were only added.
+	ImagesRemoved func()
 	// Measured gets the host's free resources at the start, and whenever the node's status is refreshed.
 	Measured func(runtime.Availability)
 	// Refresh may look at the host before the node's status is refreshed. It is skipped if the engine is down.

@@ -333,6 +333,8 @@ type Event struct {
 	UID    types.UID // UID of the Pod; "" if any Pod may have changed
 	Exited string    // ID of a container whose process has exited; "" for other changes
 	Images bool      // images were added, removed or renamed; such an event is not about a Pod
+	// IsRemoval is set with Images if an image or one of its names was removed.
+	IsRemoval bool
 }
 
 // Connection is a TCP connection of a Pod.

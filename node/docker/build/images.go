@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -107,12 +108,11 @@ func (b *Builder) temporaryName(ctx context.Context) (name string, release func(
 
 // untag removes a name, and its image if that has no other.
 func (b *Builder) untag(ctx context.Context, name string) error {
-	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "remove image "+name)
-	_, err := b.engine.API().ImageRemove(ctx, name, image.RemoveOptions{})
+	err := b.engine.RemoveImage(ctx, name)
 	if cerrdefs.IsConflict(err) {
-		err = runtime.ErrImageInUse
+		return fmt.Errorf("remove image %s: %w", name, runtime.ErrImageInUse)
 	}
-	return endCall(engine.IgnoreNotFound(err))
+	return engine.IgnoreNotFound(err)
 }
 
 // publish gives a complete image its name, unless another has it. It returns the digest of the image with that name.

@@ -18,6 +18,29 @@ func (e *Client) InspectImage(ctx context.Context, ref string) (image.InspectRes
 	return found, endCall(err)
 }
 
+// BuiltImageID returns the ID of a built image that the engine has. The services of a project often share one, so a
+// recent result is reused until an event reports a change. Other names can move to a new image, and are never cached.
+func (e *Client) BuiltImageID(ctx context.Context, name string) (string, error) {
+	id, generation := e.Cache.imageID(name)
+	if id != "" {
+		return id, nil
+	}
+	found, err := e.InspectImage(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	e.Cache.setImageID(name, found.ID, generation)
+	return found.ID, nil
+}
+
+// RemoveImage removes a name, and its image if that has no other.
+func (e *Client) RemoveImage(ctx context.Context, name string) error {
+	defer e.Cache.InvalidateImages() // the event comes later
+	ctx, endCall := BeginCall(ctx, ChangeTimeout, "remove image "+name)
+	_, err := e.API().ImageRemove(ctx, name, image.RemoveOptions{})
+	return endCall(err)
+}
+
 // maxInspectedImages covers the images whose containers are about to start.
 const maxInspectedImages = 16
 

@@ -26,6 +26,8 @@ type inspectCache struct {
 	sandboxes    map[types.UID]string   // container IDs by Pod; nil until Pods was called
 	inherited    map[string]bool        // containers that only inherited their labels, as of the previous list
 	inheritedNow map[string]bool        // likewise, as of the current list
+	images       map[string]cachedImage // by name
+	imageEvents  int                    // number of calls of InvalidateImages
 }
 
 // cacheEntry is what is known of one container.
@@ -44,7 +46,11 @@ type cacheEntry struct {
 }
 
 func newInspectCache() *inspectCache {
-	return &inspectCache{entries: map[string]*cacheEntry{}, inheritedNow: map[string]bool{}}
+	return &inspectCache{
+		entries:      map[string]*cacheEntry{},
+		inheritedNow: map[string]bool{},
+		images:       map[string]cachedImage{},
+	}
 }
 
 // entry returns the entry of a container, and creates it if necessary. The caller holds mu.
@@ -209,6 +215,7 @@ func (c *inspectCache) Invalidate(id string) {
 // FollowEvents marks events as being followed until the returned function is called. It invalidates all details,
 // because events may have been missed while nobody followed them.
 func (c *inspectCache) FollowEvents() func() {
+	c.InvalidateImages()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.listeners++

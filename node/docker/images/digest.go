@@ -5,23 +5,25 @@ import (
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/image"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
-// findImage inspects the image of a reference. When a tag moves on, containerd's image store also takes the digest from
-// the old image, but that digest is the image's ID there.
-func (im *Manager) findImage(ctx context.Context, ref string) (image.InspectResponse, error) {
+// findImage returns the ID of the image of a reference. When a tag moves on, containerd's image store also takes the
+// digest from the old image, but that digest is the image's ID there.
+func (im *Manager) findImage(ctx context.Context, ref string) (id string, err error) {
+	if object.IsBuiltImage(ref) {
+		return im.engine.BuiltImageID(ctx, ref)
+	}
 	found, err := im.engine.InspectImage(ctx, ref)
 	if _, digest, hasDigest := strings.Cut(ref, "@"); hasDigest && cerrdefs.IsNotFound(err) {
 		if byID, idErr := im.engine.InspectImage(ctx, digest); idErr == nil {
-			return byID, nil
+			return byID.ID, nil
 		}
 	}
-	return found, err
+	return found.ID, err
 }
 
 // RegistryDigest returns the digest that an image has in the repository that a container's spec names, or "".

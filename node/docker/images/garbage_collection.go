@@ -11,7 +11,6 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
@@ -121,17 +120,15 @@ func (im *Manager) removeUnusedImage(ctx context.Context, unused runtime.UnusedI
 	if !owned || used[unused.ID] || !record.Used.Equal(unused.Used) {
 		return runtime.ErrImageInUse
 	}
-	ctx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "remove image "+unused.ID)
-	defer cancel()
 	// The last step names the image by its ID and is not forced, so the engine rejects the removal if a container, a
 	// tag or a child image has appeared in the meantime.
 	for _, name := range append(namesToUntag(names), unused.ID) {
-		_, err := im.engine.API().ImageRemove(ctx, name, image.RemoveOptions{})
+		err := im.engine.RemoveImage(ctx, name)
 		if cerrdefs.IsConflict(err) {
 			return runtime.ErrImageInUse
 		}
 		if engine.IgnoreNotFound(err) != nil {
-			return engine.CauseOr(ctx, err)
+			return err
 		}
 	}
 	im.History.forget(time.Now(), func(id string) bool { return id == unused.ID })

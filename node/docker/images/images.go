@@ -63,15 +63,15 @@ func (im *Manager) ensureImage(
 ) (string, error) {
 	isBuilt := object.IsBuiltImage(ref)
 	if policy != corev1.PullAlways || isBuilt {
-		current, err := im.findImage(ctx, ref)
+		id, err := im.findImage(ctx, ref)
 		if err == nil {
 			if policy != corev1.PullNever { // callers also use Never just to check that the image is present
-				im.History.MarkUsed(current.ID)
+				im.History.MarkUsed(id)
 			}
 			if isBuilt {
 				im.BuiltInUse.Store(ref, true)
 			}
-			return current.ID, nil
+			return id, nil
 		}
 		if !cerrdefs.IsNotFound(err) {
 			return "", err

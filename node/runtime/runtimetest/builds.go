@@ -135,7 +135,7 @@ func (f *Fake) RemoveBuiltImage(ctx context.Context, name string) error {
 	}
 	delete(f.pulled, name)
 	delete(f.images, name)
-	f.emit(runtime.Event{Images: true})
+	f.emit(runtime.Event{Images: true, IsRemoval: true})
 	return nil
 }
 

@@ -61,7 +61,7 @@ func (f *Fake) RemoveUnusedImage(ctx context.Context, image runtime.UnusedImage)
 	}
 	delete(f.pulled, ref)
 	delete(f.images, ref)
-	f.emit(runtime.Event{Images: true})
+	f.emit(runtime.Event{Images: true, IsRemoval: true})
 	return nil
 }
 

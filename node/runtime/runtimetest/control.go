@@ -66,7 +66,7 @@ func (f *Fake) RemoveImage(ref string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.images, ref)
-	f.emit(runtime.Event{Images: true})
+	f.emit(runtime.Event{Images: true, IsRemoval: true})
 }
 
 // SetRegistry sets the error of pulls of an image. With nil they succeed.
