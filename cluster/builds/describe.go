@@ -42,6 +42,8 @@ func Describe(b *object.Build) string {
 		return subject + " " + describeWait(b) + WhyAgain(b)
 	case status.UnavailableSince != nil:
 		return "no ready node has the result of " + subject
+	case slices.Contains(b.Spec.Receivers, b.Spec.Node):
+		return "the result of " + subject + " is missing on node " + b.Spec.Node + ", which has built it"
 	case len(b.Spec.Receivers) > 0:
 		return "the result of " + subject + " is on its way to node " + display.FirstFew(b.Spec.Receivers)
 	}
