@@ -42,8 +42,9 @@ type Hold struct {
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
 	Passwords  []string `json:"passwords,omitempty"`  // objects in which generated values would change
-	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which files would be hidden
+	Mounts     []string `json:"mounts,omitempty"`     // Compose services and workloads in which files would be hidden
 	Paths      []string `json:"paths,omitempty"`      // the paths of those files, as namespace/service:path
+	Unmounted  []string `json:"unmounted,omitempty"`  // further such paths, which would be left without a volume
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Unscoped   []string `json:"unscoped,omitempty"`   // trailers that act on data, but do not name this cluster
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
@@ -72,7 +73,9 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Upgrade:    upgrade.Current(r).Incomplete,
 		Unscoped:   p.unscopedLines(r),
 	}
-	h.Mounts, h.Paths = p.hiddenPaths(r)
+	mounts := p.mountChanges(r)
+	h.Mounts = mounts.workloads
+	h.Paths, h.Unmounted = mounts.hidden, mounts.unmounted
 	h.Replacements = p.replacements()
 	for _, name := range h.Namespaces {
 		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
@@ -140,8 +143,8 @@ func (h *Hold) Trailers() []string {
 	return append(trailers, rest)
 }
 
-// allowsDeletions reports whether the commit's deletions need no confirmation.
-func (h *Hold) allowsDeletions() bool {
+// AllowsDeletions reports whether the commit's deletions need no confirmation.
+func (h *Hold) AllowsDeletions() bool {
 	firstKey, _, _ := strings.Cut(h.Confirm, ":")
 	return slices.Contains(laterKeys, firstKey) || firstKey == DeleteVolume || slices.Contains(transferKeys, firstKey)
 }
@@ -247,7 +250,7 @@ func (p *Plan) Deletions() []object.Problem {
 // Reason describes why the commit is held, as a clause that can end a sentence.
 func (h *Hold) Reason() string {
 	var reasons []string
-	if !h.allowsDeletions() {
+	if !h.AllowsDeletions() {
 		reasons = append(reasons, h.deletionReason())
 	}
 	if len(h.Passwords) > 0 {
@@ -256,7 +259,7 @@ func (h *Hold) Reason() string {
 			"a rebuild would not hold this commit)")
 	}
 	if len(h.Mounts) > 0 {
-		reasons = append(reasons, h.mountsReason())
+		reasons = append(reasons, h.mountReasons()...)
 	}
 	if len(h.Replacements) > 0 {
 		reasons = append(reasons, h.replacementReason())
@@ -279,13 +282,20 @@ func (h *Hold) replacementReason() string {
 	return "it would change the immutable " + display.FirstFew(fields) + " (no data is deleted, and none is copied)"
 }
 
-func (h *Hold) mountsReason() string {
+func (h *Hold) mountReasons() (reasons []string) {
 	hidden := h.Paths
-	if len(hidden) == 0 { // from an older server
+	if len(hidden) == 0 && len(h.Unmounted) == 0 { // from an older server
 		hidden = h.Mounts
 	}
-	return "it would hide the files that are now in " + display.FirstFew(hidden) +
-		", by putting another volume or files of Git there"
+	if len(hidden) > 0 {
+		reasons = append(reasons, "it would hide the files that are now in "+display.FirstFew(hidden)+
+			", by putting another volume or files of Git there")
+	}
+	if len(h.Unmounted) > 0 {
+		reasons = append(reasons, "it would remove the volume from "+display.FirstFew(h.Unmounted)+
+			", so the files that are there now would be hidden, and new ones would be lost with the container")
+	}
+	return reasons
 }
 
 // DeletedText says what a held commit deletes: its parts, or else a number of objects.
@@ -335,7 +345,7 @@ func (h *Hold) ConfirmedBy(message string) bool {
 	if len(h.Unscoped) > 0 || h.Upgrade && !upgrade.AcceptsAll(message) {
 		return false
 	}
-	if h.allowsDeletions() {
+	if h.AllowsDeletions() {
 		return true
 	}
 	if h.Unrelated == "" {
@@ -355,9 +365,10 @@ func namesAll(key, message string, names []string) bool {
 			listed = append(listed, strings.Join(strings.Fields(entry), " "))
 		}
 	}
-	for i, entry := range listed {
-		if project, service, _ := strings.Cut(entry, "/"); key == ReplaceMounts {
-			listed[i] = composeview.ObjectName(project) + "/" + composeview.ObjectName(service)
+	if key == ReplaceMounts { // a service may also be named as in its Compose file
+		for _, entry := range slices.Clone(listed) {
+			project, service, _ := strings.Cut(entry, "/")
+			listed = append(listed, composeview.ObjectName(project)+"/"+composeview.ObjectName(service))
 		}
 	}
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(listed, name) })

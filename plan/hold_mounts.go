@@ -1,29 +1,57 @@
 package plan
 
 import (
-	"maps"
-	pathpkg "path"
 	"slices"
-	"strings"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// ReplaceMounts has as its value the Compose services, as namespace/name, that may lose sight of files at a path.
+// ReplaceMounts has as its value the Compose services and other workloads, as namespace/name, that may lose sight of
+// files at a path.
 const ReplaceMounts = "Replace-Mounts"
 
-// hiddenPaths returns the paths at which Compose services would no longer see the files that are there now, although
-// the commit names no other source for them. Committing one file, or adding a replica or another service, can be enough
-// for that, so the author may not know. Services are given as namespace/name, and paths as namespace/name:path.
-func (p *Plan) hiddenPaths(r state.Reader) (services, paths []string) {
+// mountChanges are the changes of mounts that need confirmation. Workloads and Compose services are given as
+// namespace/name, and paths as namespace/name:path.
+type mountChanges struct {
+	workloads []string
+	// hidden are the paths at which Compose services would no longer see the files that are there now, although the
+	// commit names no other source for them. Committing one file, or adding a replica or another service, can be enough
+	// for that, so the author may not know.
+	hidden []string
+	// unmounted are the paths that are on a writable volume now, and would be on none. Nothing fails if the program
+	// goes on writing there, but those files are deleted with the container.
+	unmounted []string
+}
+
+func (m *mountChanges) add(workload state.Key, hidden, unmounted []string) {
+	for _, at := range hidden {
+		m.hidden = append(m.hidden, workload.String()+":"+at)
+	}
+	for _, at := range unmounted {
+		if !slices.Contains(hidden, at) {
+			m.unmounted = append(m.unmounted, workload.String()+":"+at)
+		}
+	}
+	if len(hidden) > 0 || len(unmounted) > 0 {
+		m.workloads = append(m.workloads, workload.String())
+	}
+}
+
+// mountChanges returns the plan's changes of mounts that need confirmation, sorted.
+func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
+	p.addServiceMounts(r, &changes)
+	p.addManifestMounts(r, &changes)
+	for _, list := range []*[]string{&changes.workloads, &changes.hidden, &changes.unmounted} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	return changes
+}
+
+// addServiceMounts adds the changes of Compose services.
+func (p *Plan) addServiceMounts(r state.Reader, changes *mountChanges) {
 	before, after := map[state.Key]serviceMounts{}, map[state.Key]serviceMounts{}
 	for i := range p.Changes { // A service may move to another workload.
 		c := &p.Changes[i]
@@ -41,183 +69,57 @@ func (p *Plan) hiddenPaths(r state.Reader) (services, paths []string) {
 		}
 		project := projects[key.Namespace]
 		hidden := project.movedFolders(mounts.declared)
+		var unmounted []string
 		if old, existed := before[key]; existed {
-			hidden = append(hidden, project.hiddenIn(key.Name, old, mounts)...)
+			volumePaths := project.volumePaths(key.Name, old, mounts)
+			hidden = append(hidden, project.hiddenIn(old, mounts, volumePaths)...)
+			unmounted = p.unmountedPaths(r, key.Namespace, old.declared, mounts.withImage(volumePaths))
 		}
-		for _, at := range hidden {
-			services, paths = append(services, key.String()), append(paths, key.String()+":"+at)
-		}
+		changes.add(key, hidden, unmounted)
 	}
-	slices.Sort(services)
-	slices.Sort(paths)
-	return slices.Compact(services), slices.Compact(paths)
 }
 
-// projectChange is what a plan does to the data of a Compose project.
-type projectChange struct {
-	r         state.Reader
-	namespace string
-	transfers []transferRequest
-	// before and after have the project's relative paths that are on volumes. Under Compose they form one tree, but
-	// here "." and "./uploads" have a volume each.
-	before, after mountTable
-}
-
-func (p *Plan) projectChange(r state.Reader, namespace string) *projectChange {
-	claims := map[string]object.Object{}
-	for claim := range state.List[*corev1.PersistentVolumeClaim](r, namespace) {
-		if claim.DeletionTimestamp == nil {
-			claims[claim.Name] = claim
-		}
-	}
-	change := &projectChange{r: r, namespace: namespace, transfers: p.transfers}
-	change.before = foldersOf(claims)
+// addManifestMounts adds the changes of workloads that are not part of a Compose project.
+func (p *Plan) addManifestMounts(r state.Reader, changes *mountChanges) {
 	for i := range p.Changes {
-		switch c := &p.Changes[i]; {
-		case c.Key.Namespace != namespace || c.Kind.Kind != "PersistentVolumeClaim":
-		case c.Action == Delete:
-			delete(claims, c.Key.Name)
-		case c.After != nil:
-			claims[c.Key.Name] = c.After
-		}
-	}
-	change.after = foldersOf(claims)
-	return change
-}
-
-// maxProjectDepth is more than the number of ".." in any relative path.
-const maxProjectDepth = 64
-
-// foldersOf returns the relative paths that claims keep, below an imaginary directory of the project.
-func foldersOf(claims map[string]object.Object) mountTable {
-	folders, directory := mountTable{}, strings.Repeat("/\x00", maxProjectDepth)
-	for name, claim := range claims {
-		for relative := range strings.SplitSeq(claim.GetAnnotations()[dockeropts.ComposeSourceAnnotation], ", ") {
-			if top, rest := composeview.SplitDirectory(relative); composeview.DirectoryClaim(top) == name {
-				folders[pathpkg.Join(directory, relative)] = mount{location{name, pathpkg.Join("/", rest)}, dataMount}
-			}
-		}
-	}
-	return folders
-}
-
-// movedFolders returns where a service's new mounts show a relative path whose data is on another volume now.
-func (c *projectChange) movedFolders(mounts mountTable) (paths []string) {
-	for _, folder := range pathsIn(c.before, c.after) {
-		old, next := c.before.at(folder), c.after.at(folder)
-		if next.sort == noMount || !c.losesData(old, next) {
+		c := &p.Changes[i]
+		if c.Before == nil || c.After == nil || isOfProject(c.After) {
 			continue
 		}
-		for target, m := range mounts {
-			rest, isInside := cutDir(next.path, m.path)
-			switch at := pathpkg.Join(target, rest); {
-			case m.claim != next.claim:
-			case isInside && mounts.at(at).location == next.location:
-				paths = append(paths, at)
-			case next.path == "/" && pathpkg.Base(m.path) == pathpkg.Base(folder): // a single file
-				paths = append(paths, target)
+		for oldName, old := range containersOf(c.Before) {
+			if len(old.declared) == 0 {
+				continue
+			}
+			for name, next := range containersOf(c.After) {
+				if name == oldName {
+					changes.add(c.Key, nil, p.unmountedPaths(r, c.Key.Namespace, old.declared, next.declared))
+				}
 			}
 		}
 	}
-	return paths
 }
 
-// hiddenIn returns the paths at which a service's new mounts hide what its old ones have.
-func (c *projectChange) hiddenIn(service string, old, next serviceMounts) (paths []string) {
-	volumePaths := c.volumePaths(service, old, next)
-	before, after := old.withImage(volumePaths), next.withImage(volumePaths)
-	for _, at := range slices.Concat(pathsIn(before), volumePaths) {
-		was, now := before.at(at), after.at(at)
-		_, isMounted := after[at]
-		var hides bool
-		switch {
-		case was.sort == gitMount:
-			hides = isMounted && now.sort == dataMount
-		case was.sort.isRelativeData() && now.sort == gitMount:
-			hides = isMounted || c.hasData(was)
-		case !c.losesData(was, now):
-		case was.sort.isRelativeData() && now.sort.isRelativeData():
-			changesDirectory := (was.claim == "") != (now.claim == "") // x-mainstay.directory is added or removed
-			hides = changesDirectory || c.isFileOf(was, now) || c.isFileOf(now, was)
-		case isMounted:
-			hides = was.sort == unnamedMount || now.sort == unnamedMount
-		default: // The mount is removed. Docker would give the volume to the next container.
-			hides = slices.Contains(volumePaths, at)
-		}
-		if hides {
+// unmountedPaths returns the paths at which a container can write to a volume now, and would have none. A revert of the
+// active commit has no such paths: it only returns to what ran before, and must not be delayed.
+func (p *Plan) unmountedPaths(r state.Reader, namespace string, before, after mountTable) (paths []string) {
+	if p.intent.RevertsActive {
+		return nil
+	}
+	for at, was := range before {
+		isWritable := was.sort.isData() && !was.isReadOnly
+		if isWritable && after.at(at).sort.isEphemeral() && was.hasData(r, namespace) {
 			paths = append(paths, at)
 		}
 	}
 	return paths
 }
 
-// isFileOf reports whether two mounts are the same relative path, as a single file and as a folder. The folder is the
-// whole volume, and the file lies in it.
-func (c *projectChange) isFileOf(file, folder mount) bool {
-	for relative, m := range c.before {
-		isFile := file.location == location{m.claim, "/" + pathpkg.Base(relative)} && pathpkg.Ext(relative) != ""
-		if isFile && m.path == "/" && folder.location == m.location {
-			return true
-		}
-	}
-	return false
-}
-
-// volumePaths returns the VOLUMEs of a service's image. If it has kept some but no container names them, as with no
-// replicas, they may be anywhere.
-func (c *projectChange) volumePaths(service string, old, next serviceMounts) (paths []string) {
-	for pod := range state.List[*corev1.Pod](c.r, c.namespace) {
-		for _, m := range volumes.ImageMounts(pod, service) {
-			paths = append(paths, m.MountPath)
-		}
-	}
-	if len(paths) > 0 || old.imageClaim == "" || !c.hasData(mount{location{claim: old.imageClaim}, unnamedMount}) {
-		return paths
-	}
-	paths = slices.DeleteFunc(pathsIn(old.declared, next.declared), func(at string) bool {
-		return old.declared[at].sort == gitMount || next.declared[at].sort == gitMount
-	})
-	return append(paths, "/")
-}
-
-// losesData reports whether there may be data in one mount that another does not show.
-func (c *projectChange) losesData(old, next mount) bool {
-	isKept := old.path == next.path && (old.claim == next.claim || c.isRenamed(old.claim, next.claim))
-	return !isKept && c.hasData(old)
-}
-
-// hasData reports whether a service may have written to a mount.
-func (c *projectChange) hasData(m mount) bool {
+// hasData reports whether a container may have written to a mount.
+func (m mount) hasData(r state.Reader, namespace string) bool {
 	if m.claim == "" {
 		return m.sort.isData()
 	}
-	volume := volumes.LastVolume(c.r, c.key(m.claim))
+	volume := volumes.LastVolume(r, state.Key{Namespace: namespace, Name: m.claim})
 	return volume != nil &&
 		(!provision.IsProvisionedVolume(volume) || volume.Annotations[provision.ProvisionedAnnotation] == "true")
-}
-
-// isRenamed reports whether a claim gets the volume of another, by a rename or by its revert.
-func (c *projectChange) isRenamed(from, to string) bool {
-	volume := volumes.LastVolume(c.r, c.key(from))
-	if volume == nil {
-		return false
-	}
-	isRequested := func(t transferRequest) bool { return t.claim == c.key(to) && t.spec.Volume == volume.Name }
-	return slices.ContainsFunc(c.transfers, isRequested) || slices.Contains(tables.FormerClaims(volume), c.key(to))
-}
-
-func (c *projectChange) key(claim string) state.Key {
-	return state.Key{Namespace: c.namespace, Name: claim}
-}
-
-func pathsIn(all ...mountTable) (paths []string) {
-	for _, table := range all {
-		paths = slices.AppendSeq(paths, maps.Keys(table))
-	}
-	return paths
-}
-
-// cutDir returns the part of an absolute path that follows a directory. ok is false if the path is not in it.
-func cutDir(name, dir string) (rest string, ok bool) {
-	return strings.CutPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
 }

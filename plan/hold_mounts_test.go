@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/plan"
 )
 
 // P13: committing or deleting a file must not hide what a service has in a directory.
@@ -51,5 +53,67 @@ func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
 			!strings.HasPrefix(hold.Reason(), "it would hide the files that are now in default/web:/a,"):
 			t.Errorf("%q: %s; %s", change, hold.Reason(), hold.Confirm)
 		}
+	}
+}
+
+// P13: a container that loses a volume would go on writing, but into its own file system.
+func TestHoldWhenManifestRemovesVolume(t *testing.T) {
+	const (
+		text = `{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db, namespace: default}, spec: {
+  volumeClaimTemplates: [{metadata: {name: own},
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}],
+  selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {
+    volumes: [{name: host, hostPath: {path: /srv/db}}, {name: run, hostPath: {path: /run/db}},
+      {name: share, nfs: {server: nas, path: /db}}, {name: empty, emptyDir: {}},
+      {name: unused, persistentVolumeClaim: {claimName: unused}}],
+    containers: [{name: db, image: app, volumeMounts: [%s]}]}}}}`
+		claim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: unused, namespace: default},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
+		own     = "{name: own, mountPath: /a}"
+		confirm = "Replace-Mounts: default/db"
+	)
+	with := func(mounts string) tree {
+		return tree{otherFile, {"claim.yaml", claim}, {"db.yaml", fmt.Sprintf(text, mounts)}}
+	}
+	for name, tc := range map[string]struct {
+		before, after string
+		isHeld        bool
+	}{
+		"a claim":              {before: own, isHeld: true},
+		"a host path":          {before: "{name: host, mountPath: /a}", isHeld: true},
+		"a share":              {before: "{name: share, mountPath: /a}", isHeld: true},
+		"an emptyDir instead":  {before: own, after: "{name: empty, mountPath: /a}", isHeld: true},
+		"another path":         {before: own, after: "{name: own, mountPath: /b}", isHeld: true},
+		"a share instead":      {before: own, after: "{name: share, mountPath: /a}"},
+		"a trailing slash":     {before: own, after: "{name: own, mountPath: /a/}"},
+		"a read-only mount":    {before: "{name: own, mountPath: /a, readOnly: true}"},
+		"an emptyDir":          {before: "{name: empty, mountPath: /a}"},
+		"a path of the system": {before: "{name: run, mountPath: /a}"},
+		"a claim without data": {before: "{name: unused, mountPath: /a}"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := storeWithoutHolds(t)
+			activate(t, s, with(tc.before), commitA)
+			hold := holdFor(t, s, with(tc.after))
+			if (hold != nil) != tc.isHeld {
+				t.Fatalf("hold %+v, want one: %t", hold, tc.isHeld)
+			}
+			if hold == nil {
+				return
+			}
+			if !strings.HasPrefix(hold.Reason(), "it would remove the volume from default/db:/a, so") {
+				t.Errorf("the reason is %q", hold.Reason())
+			}
+			if hold.Confirm != confirm+" (cluster home)" || !hold.ConfirmedBy(confirm) || hold.ConfirmedBy("") {
+				t.Errorf("the trailer is %q, want only %q to confirm", hold.Confirm, confirm)
+			}
+		})
+	}
+}
+
+func TestReplaceMountsNamesWorkloadWithDot(t *testing.T) {
+	hold := plan.Hold{Mounts: []string{"shop/db.v2"}, Confirm: "Replace-Mounts: shop/db.v2"}
+	if !hold.ConfirmedBy(hold.Confirm) {
+		t.Errorf("%q does not confirm the commit", hold.Confirm)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	pathpkg "path"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -32,16 +33,20 @@ func (s mountSort) isRelativeData() bool { return s == dataMount || s == folderM
 
 func (s mountSort) isData() bool { return s == namedMount || s == unnamedMount || s.isRelativeData() }
 
+// isEphemeral reports whether what a container writes there is deleted with the container or its Pod.
+func (s mountSort) isEphemeral() bool { return s == noMount || s == otherMount }
+
 // location is where files are stored.
 type location struct {
-	claim string // "" for the node's own files and for shares
+	claim string // "" for the node's own files, for shares, and for the claims of a StatefulSet
 	path  string // absolute, within the claim if there is one
 }
 
 // mount is what a service has at a path.
 type mount struct {
 	location
-	sort mountSort
+	sort       mountSort
+	isReadOnly bool
 }
 
 // mountTable has mounts by their absolute paths.
@@ -60,7 +65,7 @@ func (t mountTable) at(name string) mount {
 	}
 }
 
-// serviceMounts are the mounts of a Compose service.
+// serviceMounts are the mounts of a Compose service, or of another container.
 type serviceMounts struct {
 	declared   mountTable
 	imageClaim string // keeps the image's VOLUMEs; "" for replicas and one-off services
@@ -71,7 +76,7 @@ func (s serviceMounts) withImage(volumePaths []string) mountTable {
 	table := maps.Clone(s.declared)
 	for _, at := range volumePaths {
 		if _, isCovered := table[at]; !isCovered && s.imageClaim != "" {
-			table[at] = mount{location{s.imageClaim, at}, unnamedMount}
+			table[at] = mount{location: location{s.imageClaim, at}, sort: unnamedMount}
 		}
 	}
 	return table
@@ -90,30 +95,48 @@ func (s serviceMounts) dataLocations() map[string]location {
 
 // servicesOf yields the Compose services of a workload, by container. It yields nothing for nil and other objects.
 func servicesOf(workload object.Object) iter.Seq2[string, serviceMounts] {
+	if workload == nil || !isOfProject(workload) {
+		return func(func(string, serviceMounts) bool) {}
+	}
+	return containersOf(workload)
+}
+
+func isOfProject(o object.Object) bool { return o.GetLabels()[object.ComposeProjectLabel] != "" }
+
+// containersOf yields the containers of a workload, by name. It yields nothing for other objects.
+func containersOf(workload object.Object) iter.Seq2[string, serviceMounts] {
 	return func(yield func(string, serviceMounts) bool) {
-		if workload == nil || workload.GetLabels()[object.ComposeProjectLabel] == "" {
-			return
-		}
 		spec, _ := object.PodSpec(workload)
 		if spec == nil {
 			return
 		}
 		annotations := object.KindOf(workload).PodAnnotations(workload)
 		imageClaims := maps.Collect(dockeropts.ImageClaims(annotations, spec))
+		byVolume := wholeVolumes(workload, spec)
 		for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
 			options, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validated
-			if !yield(c.Name, serviceMounts{declaredMounts(spec, c, options), imageClaims[c.Name]}) {
+			if !yield(c.Name, serviceMounts{declaredMounts(byVolume, c, options), imageClaims[c.Name]}) {
 				return
 			}
 		}
 	}
 }
 
-func declaredMounts(spec *corev1.PodSpec, c *corev1.Container, options dockeropts.ContainerOptions) mountTable {
+// wholeVolumes returns the mount of each whole volume of a workload, by name.
+func wholeVolumes(workload object.Object, spec *corev1.PodSpec) map[string]mount {
 	byVolume := map[string]mount{}
 	for i := range spec.Volumes {
 		byVolume[spec.Volumes[i].Name] = mountOf(&spec.Volumes[i])
 	}
+	if set, ok := workload.(*appsv1.StatefulSet); ok {
+		for i := range set.Spec.VolumeClaimTemplates {
+			byVolume[set.Spec.VolumeClaimTemplates[i].Name] = mount{sort: namedMount}
+		}
+	}
+	return byVolume
+}
+
+func declaredMounts(byVolume map[string]mount, c *corev1.Container, options dockeropts.ContainerOptions) mountTable {
 	table := mountTable{}
 	for at := range options.Tmpfs {
 		table[pathpkg.Join("/", at)] = mount{sort: otherMount}
@@ -125,11 +148,12 @@ func declaredMounts(spec *corev1.PodSpec, c *corev1.Container, options dockeropt
 		case share != nil && share.Type == "tmpfs":
 			m.sort = otherMount
 		case share != nil:
-			m = mount{location{path: pathpkg.Join("/", share.Device, share.SubPath)}, namedMount}
+			m = mount{location: location{path: pathpkg.Join("/", share.Device, share.SubPath)}, sort: namedMount}
 		case options.Folders[declared.MountPath].Files != "":
 			m.sort = folderMount
 		}
-		table[declared.MountPath] = m
+		m.isReadOnly = m.isReadOnly || declared.ReadOnly
+		table[pathpkg.Join("/", declared.MountPath)] = m
 	}
 	return table
 }
@@ -137,10 +161,13 @@ func declaredMounts(spec *corev1.PodSpec, c *corev1.Container, options dockeropt
 // mountOf returns the mount of a whole volume.
 func mountOf(v *corev1.Volume) (m mount) {
 	if v.PersistentVolumeClaim != nil {
-		m.claim = v.PersistentVolumeClaim.ClaimName
+		m.claim, m.isReadOnly = v.PersistentVolumeClaim.ClaimName, v.PersistentVolumeClaim.ReadOnly
 	}
 	if v.HostPath != nil {
 		m.path = v.HostPath.Path
+	}
+	if v.NFS != nil {
+		m.path, m.isReadOnly = v.NFS.Path, v.NFS.ReadOnly
 	}
 	switch {
 	case v.Projected != nil:
@@ -149,7 +176,7 @@ func mountOf(v *corev1.Volume) (m mount) {
 		m.sort = dataMount
 	case strings.HasPrefix(v.Name, composeview.AnonymousVolumePrefix):
 		m.sort = unnamedMount
-	case m.claim != "", v.HostPath != nil && !composeview.IsSystemPath(m.path):
+	case m.claim != "", v.NFS != nil, v.HostPath != nil && !composeview.IsSystemPath(m.path):
 		m.sort = namedMount
 	default:
 		m.sort = otherMount

@@ -124,7 +124,7 @@ func ProblemCount(r *object.Revision) int {
 }
 
 // CommitCounts summarises a commit's effect as "+2 ~1 -0". It returns the number of problems for a rejected commit, the
-// number of deletions for a held commit, and "rolled back" and "restored" for the two commits of a rollback.
+// number of deletions, if any, for a held commit, and "rolled back" and "restored" for the two commits of a rollback.
 func CommitCounts(c Commit) string {
 	if len(c.Parts) > 0 {
 		total := wording.Total(c.Parts)
@@ -134,6 +134,8 @@ func CommitCounts(c Commit) string {
 	switch {
 	case c.Phase == object.RevisionRejected:
 		return display.Plural(c.ProblemCount, "problem")
+	case c.Phase == object.RevisionHeld && c.Deleted == 0:
+		return "not confirmed"
 	case c.Phase == object.RevisionHeld:
 		return fmt.Sprintf("would delete %d", c.Deleted)
 	case c.RepeatsFailure():

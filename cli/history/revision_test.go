@@ -12,3 +12,10 @@ func TestRestoredCommitStillShowsThatItDeletedData(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestHeldCommitWithoutDeletionsCountsNone(t *testing.T) {
+	c := Commit{Phase: object.RevisionHeld, Changed: 1}
+	if got, want := CommitCounts(c), "not confirmed"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -147,6 +147,10 @@ func heldVerdict(h *plan.Hold) string {
 	if len(h.Unscoped) > 0 {
 		return "Would be held: a trailer must name its cluster"
 	}
+	if h.AllowsDeletions() {
+		key, _, _ := strings.Cut(h.Confirm, ":")
+		return "Would be held: needs the trailer " + key
+	}
 	text := "Would be held: deletes " + plan.DeletedText(h.Parts, h.Deleted)
 	if len(h.Protected) > 0 {
 		text += fmt.Sprintf(" (%d protected)", len(h.Protected))

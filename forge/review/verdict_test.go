@@ -25,6 +25,15 @@ func TestVerdictReportsDataLoss(t *testing.T) {
 	}
 }
 
+func TestVerdictNamesTrailerOfHoldWithoutDeletions(t *testing.T) {
+	report := imageChangeReport()
+	report.Held = &plan.Hold{Mounts: []string{"shop/web"}, Confirm: "Replace-Mounts: shop/web"}
+	const want = "Would be held: needs the trailer Replace-Mounts"
+	if safe, got := reviewOf(report).Verdict(); safe || got != want {
+		t.Errorf("the verdict is %t, %q; want false, %q", safe, got, want)
+	}
+}
+
 func TestVerdictNamesDeletionsAndReleasedVolumes(t *testing.T) {
 	deletions := slices.Repeat([]plan.ObjectChange{inShop(plan.Delete, "ConfigMap", "c")}, 50)
 	restart := imageChangeReport()

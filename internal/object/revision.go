@@ -12,7 +12,7 @@ import (
 // Failed or Superseded. A Converged one can still fail while it is observed.
 const (
 	RevisionRejected   = "Rejected"
-	RevisionHeld       = "Held" // it would delete many objects, and is not confirmed; since format level 3
+	RevisionHeld       = "Held" // it could be an accident, and is not confirmed; since format level 3
 	RevisionActive     = "Active"
 	RevisionConverged  = "Converged"
 	RevisionFailed     = "Failed"

@@ -92,12 +92,49 @@ func TestP13FolderThatGetsAnotherVolumeIsHeld(t *testing.T) {
 		"a folder in a folder":    {before: uploads, after: uploads + mounting("app", "./uploads/new:/new")},
 		"another folder":          {before: uploads, after: mounting("web", "./other:/srv")},
 		"another named volume":    {before: mounting("web", "one:/srv"), after: mounting("web", "two:/srv")},
-		"a mount is removed":      {before: mounting("web", "one:/a, ./b:/b, /c"), after: mounting("web", "")},
 		"a volume over a folder":  {before: whole, after: mounting("app", ".:/app, /app/node_modules")},
 		"no volume over a folder": {before: mounting("app", ".:/app, /app/node_modules"), after: whole},
 	} {
 		t.Run(name, tc.run)
 	}
+}
+
+// The image has no VOLUME, so the service would go on writing, but into its container.
+func TestP13RemovedMountIsHeld(t *testing.T) {
+	held := func(before, after string) mountChange {
+		const reason = "it would remove the volume from shop/web:/a, so"
+		return mountChange{
+			before: mounting("web", before),
+			after:  mounting("web", after),
+			held:   "shop/web",
+			path:   reason,
+		}
+	}
+	for name, tc := range map[string]mountChange{
+		"a named volume":      held("one:/a", ""),
+		"an anonymous volume": held("/a", ""),
+		"a folder":            held("./a:/a", ""),
+		"one of two mounts":   held("one:/a, two:/b", "two:/b"),
+		"a mistyped target":   held("one:/a", "one:/aa"),
+		"a deeper target":     held("one:/a", "one:/a/b"),
+		"a tmpfs":             held("one:/a", "{type: tmpfs, target: /a}"),
+		"a read-only mount":   {before: mounting("web", "one:/a:ro"), after: mounting("web", "")},
+		"a volume above it":   {before: mounting("web", "one:/a, two:/a/b"), after: mounting("web", "one:/a")},
+		"the whole service":   {before: mounting("web", "one:/a") + mounting("app", ""), after: mounting("app", "")},
+	} {
+		t.Run(name, tc.run)
+	}
+}
+
+func TestRevertOfNewMountIsNotHeld(t *testing.T) {
+	const without = "services: {web: {image: app:1}}"
+	runProject(t, without, func(t *testing.T, c *projectCluster) {
+		c.push("services: {web: {image: app:1, volumes: [one:/a]}}\nvolumes: {one: }", "")
+		c.push(without, "")
+		if head := c.head(); head.Phase != object.RevisionConverged {
+			t.Errorf("the revert is %s: %s", head.Phase, head.Message)
+		}
+	})
 }
 
 func TestP13HiddenImageVolumeIsHeld(t *testing.T) {
@@ -121,7 +158,7 @@ func TestP13HiddenImageVolumeIsHeld(t *testing.T) {
 			before: db(anonymous), after: db(named), message: "Rename-Volume: shop/db:" + data + " shop/one",
 		},
 		"other paths": {
-			before: db("volumes: [/x]"), after: db("volumes: [one:/var, two:" + data + "/b]"),
+			before: db("volumes: [/x]"), after: db("volumes: [/x, one:/var, two:" + data + "/b]"),
 		},
 		"no replicas":               {before: db(""), after: db("scale: 0")},
 		"replicas with a volume":    {before: db(anonymous), after: db(anonymous + ", scale: 2")},
