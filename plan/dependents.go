@@ -100,8 +100,11 @@ func (c *planner) composeDependents() map[objectID][]*Desired {
 
 // hasNewVolumes reports whether the change makes an existing Compose service keep data in other places.
 func (c *Change) hasNewVolumes() bool {
-	for name, after := range servicesOf(c.After) {
-		for oldName, before := range servicesOf(c.Before) {
+	if !isOfProject(c.Before) || !isOfProject(c.After) {
+		return false
+	}
+	for name, after := range containersOf(c.After) {
+		for oldName, before := range containersOf(c.Before) {
 			if oldName == name && !maps.Equal(before.dataLocations(), after.dataLocations()) {
 				return true
 			}

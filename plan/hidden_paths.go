@@ -65,6 +65,17 @@ func foldersOf(claims map[string]object.Object) mountTable {
 	return folders
 }
 
+// changedPaths returns a service's paths for mountChanges. old is the zero value if the service is new.
+func (c *projectChange) changedPaths(service string, old, next serviceMounts) (hidden, unmounted []string) {
+	hidden = c.movedFolders(next.declared)
+	if old.declared == nil {
+		return hidden, nil
+	}
+	volumePaths := c.volumePaths(service, old, next)
+	hidden = append(hidden, c.hiddenIn(old, next, volumePaths)...)
+	return hidden, unmountedPaths(c.r, c.namespace, old.declared, next.withImage(volumePaths))
+}
+
 // movedFolders returns where a service's new mounts show a relative path whose data is on another volume now.
 func (c *projectChange) movedFolders(mounts mountTable) (paths []string) {
 	for _, folder := range pathsIn(c.before, c.after) {

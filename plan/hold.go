@@ -292,8 +292,8 @@ func (h *Hold) mountReasons() (reasons []string) {
 			", by putting another volume or files of Git there")
 	}
 	if len(h.Unmounted) > 0 {
-		reasons = append(reasons, "it would remove the volume from "+display.FirstFew(h.Unmounted)+
-			", so the files that are there now would be hidden, and new ones would be lost with the container")
+		reasons = append(reasons, "it would leave "+display.FirstFew(h.Unmounted)+
+			" without a volume, so anything that is still written there would be lost with the container")
 	}
 	return reasons
 }

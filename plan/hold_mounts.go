@@ -3,7 +3,10 @@ package plan
 import (
 	"slices"
 
+	batchv1 "k8s.io/api/batch/v1"
+
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -39,10 +42,55 @@ func (m *mountChanges) add(workload state.Key, hidden, unmounted []string) {
 	}
 }
 
+// containerID identifies a container across commits.
+type containerID struct {
+	workload state.Key // or the Compose service, because that may move to another workload
+	name     string    // "" for a Compose service
+}
+
+func (id containerID) isService() bool { return id.name == "" }
+
+// containerSet has the containers of a plan's workloads, either before or after their change.
+type containerSet map[containerID]container
+
+type container struct {
+	serviceMounts
+	isJob bool
+}
+
+func (s containerSet) add(key state.Key, workload object.Object) {
+	_, isJob := workload.(*batchv1.Job)
+	for name, mounts := range containersOf(workload) {
+		id := containerID{key, name}
+		if isOfProject(workload) {
+			id = containerID{workload: state.Key{Namespace: key.Namespace, Name: name}}
+		}
+		s[id] = container{mounts, isJob}
+	}
+}
+
 // mountChanges returns the plan's changes of mounts that need confirmation, sorted.
 func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
-	p.addServiceMounts(r, &changes)
-	p.addManifestMounts(r, &changes)
+	before, after := containerSet{}, containerSet{}
+	for i := range p.Changes {
+		c := &p.Changes[i]
+		before.add(c.Key, c.Before)
+		after.add(c.Key, c.After)
+	}
+	projects := map[string]*projectChange{}
+	for id, next := range after {
+		namespace, old := id.workload.Namespace, before[id]
+		if !id.isService() {
+			changes.add(id.workload, nil, unmountedPaths(r, namespace, old.declared, next.declared))
+			continue
+		}
+		if projects[namespace] == nil {
+			projects[namespace] = p.projectChange(r, namespace)
+		}
+		hidden, unmounted := projects[namespace].changedPaths(id.workload.Name, old.serviceMounts, next.serviceMounts)
+		changes.add(id.workload, hidden, unmounted)
+	}
+	changes.addRenamed(r, before, after)
 	for _, list := range []*[]string{&changes.workloads, &changes.hidden, &changes.unmounted} {
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
@@ -50,61 +98,36 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 	return changes
 }
 
-// addServiceMounts adds the changes of Compose services.
-func (p *Plan) addServiceMounts(r state.Reader, changes *mountChanges) {
-	before, after := map[state.Key]serviceMounts{}, map[state.Key]serviceMounts{}
-	for i := range p.Changes { // A service may move to another workload.
-		c := &p.Changes[i]
-		for name, mounts := range servicesOf(c.Before) {
-			before[state.Key{Namespace: c.Key.Namespace, Name: name}] = mounts
-		}
-		for name, mounts := range servicesOf(c.After) {
-			after[state.Key{Namespace: c.Key.Namespace, Name: name}] = mounts
-		}
-	}
-	projects := map[string]*projectChange{}
-	for key, mounts := range after {
-		if projects[key.Namespace] == nil {
-			projects[key.Namespace] = p.projectChange(r, key.Namespace)
-		}
-		project := projects[key.Namespace]
-		hidden := project.movedFolders(mounts.declared)
-		var unmounted []string
-		if old, existed := before[key]; existed {
-			volumePaths := project.volumePaths(key.Name, old, mounts)
-			hidden = append(hidden, project.hiddenIn(old, mounts, volumePaths)...)
-			unmounted = p.unmountedPaths(r, key.Namespace, old.declared, mounts.withImage(volumePaths))
-		}
-		changes.add(key, hidden, unmounted)
-	}
-}
-
-// addManifestMounts adds the changes of workloads that are not part of a Compose project.
-func (p *Plan) addManifestMounts(r state.Reader, changes *mountChanges) {
-	for i := range p.Changes {
-		c := &p.Changes[i]
-		if c.Before == nil || c.After == nil || isOfProject(c.After) {
+// addRenamed compares each removed container with the new ones of its namespace that run the same image, because a
+// rename must not hide the loss of a volume. Jobs do not count: one that replaces another usually does other work.
+func (m *mountChanges) addRenamed(r state.Reader, before, after containerSet) {
+	type program struct{ namespace, image string }
+	added := map[program]mountTable{} // the mounts that are not ephemeral
+	for id, next := range after {
+		if _, existed := before[id]; existed || next.isJob {
 			continue
 		}
-		for oldName, old := range containersOf(c.Before) {
-			if len(old.declared) == 0 {
-				continue
+		key := program{id.workload.Namespace, next.image}
+		if added[key] == nil {
+			added[key] = mountTable{}
+		}
+		for at, now := range next.declared {
+			if !now.sort.isEphemeral() {
+				added[key][at] = now
 			}
-			for name, next := range containersOf(c.After) {
-				if name == oldName {
-					changes.add(c.Key, nil, p.unmountedPaths(r, c.Key.Namespace, old.declared, next.declared))
-				}
-			}
+		}
+	}
+	for id, old := range before {
+		_, stays := after[id]
+		mounts, isReplaced := added[program{id.workload.Namespace, old.image}]
+		if !stays && isReplaced && !old.isJob {
+			m.add(id.workload, nil, unmountedPaths(r, id.workload.Namespace, old.declared, mounts))
 		}
 	}
 }
 
-// unmountedPaths returns the paths at which a container can write to a volume now, and would have none. A revert of the
-// active commit has no such paths: it only returns to what ran before, and must not be delayed.
-func (p *Plan) unmountedPaths(r state.Reader, namespace string, before, after mountTable) (paths []string) {
-	if p.intent.RevertsActive {
-		return nil
-	}
+// unmountedPaths returns the paths at which a container can write to a volume now, and would have none.
+func unmountedPaths(r state.Reader, namespace string, before, after mountTable) (paths []string) {
 	for at, was := range before {
 		isWritable := was.sort.isData() && !was.isReadOnly
 		if isWritable && after.at(at).sort.isEphemeral() && was.hasData(r, namespace) {

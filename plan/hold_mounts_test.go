@@ -101,11 +101,49 @@ func TestHoldWhenManifestRemovesVolume(t *testing.T) {
 			if hold == nil {
 				return
 			}
-			if !strings.HasPrefix(hold.Reason(), "it would remove the volume from default/db:/a, so") {
+			if !strings.HasPrefix(hold.Reason(), "it would leave default/db:/a without a volume") {
 				t.Errorf("the reason is %q", hold.Reason())
 			}
 			if hold.Confirm != confirm+" (cluster home)" || !hold.ConfirmedBy(confirm) || hold.ConfirmedBy("") {
 				t.Errorf("the trailer is %q, want only %q to confirm", hold.Confirm, confirm)
+			}
+		})
+	}
+}
+
+// P13: a rename in the same commit must not hide that a container loses its volume.
+func TestHoldWhenRenamedWorkloadLosesVolume(t *testing.T) {
+	type workload struct{ kind, name, container, image, path string }
+	with := func(w workload) tree {
+		head, restart := "apiVersion: apps/v1, spec: {selector: {matchLabels: {a: b}},", "Always"
+		if w.kind == "Job" {
+			head, restart = "apiVersion: batch/v1, spec: {", "Never"
+		}
+		const text = `{kind: %s, metadata: {name: %s, namespace: default}, %s template: {metadata: {labels: {a: b}},
+  spec: {restartPolicy: %s, volumes: [{name: host, hostPath: {path: /srv/db}}],
+    containers: [{name: %s, image: '%s', volumeMounts: [{name: host, mountPath: %s}]}]}}}}`
+		manifest := fmt.Sprintf(text, w.kind, w.name, head, restart, w.container, w.image, w.path)
+		return tree{otherFile, {"db.yaml", manifest}}
+	}
+	db, job := workload{"Deployment", "db", "db", "db:1", "/a"}, workload{"Job", "db", "db", "db:1", "/a"}
+	for name, tc := range map[string]struct {
+		before, after workload
+		isHeld        bool
+	}{
+		"the container":   {db, workload{"Deployment", "db", "main", "db:1", "/b"}, true},
+		"the workload":    {db, workload{"Deployment", "store", "db", "db:2", "/b"}, true},
+		"the kind":        {db, workload{"StatefulSet", "db", "db", "db:1", "/b"}, true},
+		"the mount stays": {db, workload{"Deployment", "store", "main", "db:1", "/a"}, false},
+		"another program": {db, workload{"Deployment", "web", "web", "web:1", "/b"}, false},
+		"a new Job":       {db, workload{"Job", "export", "db", "db:1", "/b"}, false},
+		"a removed Job":   {job, workload{"Deployment", "store", "db", "db:1", "/b"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := storeWithoutHolds(t)
+			activate(t, s, with(tc.before), commitA)
+			hold := holdFor(t, s, with(tc.after))
+			if (hold != nil) != tc.isHeld || tc.isHeld && !hold.ConfirmedBy("Replace-Mounts: default/db") {
+				t.Errorf("hold %+v, want one: %t", hold, tc.isHeld)
 			}
 		})
 	}

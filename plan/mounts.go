@@ -68,6 +68,7 @@ func (t mountTable) at(name string) mount {
 // serviceMounts are the mounts of a Compose service, or of another container.
 type serviceMounts struct {
 	declared   mountTable
+	image      string // without its tag, so all images that a namespace builds have the same
 	imageClaim string // keeps the image's VOLUMEs; "" for replicas and one-off services
 }
 
@@ -93,19 +94,18 @@ func (s serviceMounts) dataLocations() map[string]location {
 	return locations
 }
 
-// servicesOf yields the Compose services of a workload, by container. It yields nothing for nil and other objects.
-func servicesOf(workload object.Object) iter.Seq2[string, serviceMounts] {
-	if workload == nil || !isOfProject(workload) {
-		return func(func(string, serviceMounts) bool) {}
-	}
-	return containersOf(workload)
+// isOfProject reports whether an object is part of a Compose project. It is false for nil.
+func isOfProject(o object.Object) bool {
+	return o != nil && o.GetLabels()[object.ComposeProjectLabel] != ""
 }
 
-func isOfProject(o object.Object) bool { return o.GetLabels()[object.ComposeProjectLabel] != "" }
-
-// containersOf yields the containers of a workload, by name. It yields nothing for other objects.
+// containersOf yields the containers of a workload, by name. In a Compose project, each is a service. It yields nothing
+// for nil and other objects.
 func containersOf(workload object.Object) iter.Seq2[string, serviceMounts] {
 	return func(yield func(string, serviceMounts) bool) {
+		if workload == nil {
+			return
+		}
 		spec, _ := object.PodSpec(workload)
 		if spec == nil {
 			return
@@ -115,7 +115,12 @@ func containersOf(workload object.Object) iter.Seq2[string, serviceMounts] {
 		byVolume := wholeVolumes(workload, spec)
 		for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
 			options, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validated
-			if !yield(c.Name, serviceMounts{declaredMounts(byVolume, c, options), imageClaims[c.Name]}) {
+			mounts := serviceMounts{
+				declared:   declaredMounts(byVolume, c, options),
+				image:      object.ImageName(c.Image),
+				imageClaim: imageClaims[c.Name],
+			}
+			if !yield(c.Name, mounts) {
 				return
 			}
 		}

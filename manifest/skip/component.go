@@ -42,7 +42,7 @@ func ByName(name string) *Component {
 
 // ByImage returns the component that a workload runs, or nil.
 func ByImage(image string, id source.ID, labels map[string]string, cluster object.ClusterSpec) *Component {
-	image = source.ImageName(image)
+	image = object.ImageName(image)
 	return find(cluster, func(c *Component) bool {
 		isOwnDNS := c.Name == "coredns" && id.Namespace != "kube-system"
 		return matchesAny(c.images, "/"+image) && c.isNamed(id.Name, labels) && !isOwnDNS

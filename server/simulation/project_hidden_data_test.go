@@ -102,7 +102,7 @@ func TestP13FolderThatGetsAnotherVolumeIsHeld(t *testing.T) {
 // The image has no VOLUME, so the service would go on writing, but into its container.
 func TestP13RemovedMountIsHeld(t *testing.T) {
 	held := func(before, after string) mountChange {
-		const reason = "it would remove the volume from shop/web:/a, so"
+		const reason = "it would leave shop/web:/a without a volume"
 		return mountChange{
 			before: mounting("web", before),
 			after:  mounting("web", after),
@@ -126,12 +126,24 @@ func TestP13RemovedMountIsHeld(t *testing.T) {
 	}
 }
 
-func TestRevertOfNewMountIsNotHeld(t *testing.T) {
+func TestP13RenamedServiceWithoutItsMountIsHeld(t *testing.T) {
+	web := mounting("web", "one:/a")
+	for name, tc := range map[string]mountChange{
+		"without the mount": {before: web, after: mounting("app", ""), held: "shop/web", path: "shop/web:/a"},
+		"with the mount":    {before: web, after: mounting("app", "one:/a")},
+		"split in two":      {before: web, after: mounting("app", "one:/a") + mounting("cron", "")},
+	} {
+		t.Run(name, tc.run)
+	}
+}
+
+// The reverted commit may be the one that has put the data on a volume.
+func TestP13RevertOfNewMountIsHeld(t *testing.T) {
 	const without = "services: {web: {image: app:1}}"
 	runProject(t, without, func(t *testing.T, c *projectCluster) {
 		c.push("services: {web: {image: app:1, volumes: [one:/a]}}\nvolumes: {one: }", "")
 		c.push(without, "")
-		if head := c.head(); head.Phase != object.RevisionConverged {
+		if head := c.head(); head.Phase != object.RevisionHeld {
 			t.Errorf("the revert is %s: %s", head.Phase, head.Message)
 		}
 	})

@@ -121,8 +121,8 @@ func imageEntry(text string, pos yamltree.Position) *yamltree.Value {
 		image = name
 	}
 	image, digest, _ := strings.Cut(image, "@")
-	tag := strings.TrimPrefix(image[len(source.ImageName(image)):], ":")
-	image = source.ImageName(image)
+	tag := strings.TrimPrefix(image[len(object.ImageName(image)):], ":")
+	image = object.ImageName(image)
 	if !isRenamed {
 		name, image = image, ""
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -230,7 +230,7 @@ func (l *layer) locateSetter(from *origin, v *yamltree.Value, name string) (yaml
 		return l.positionOf("namespace"), true
 	case "image":
 		for i, image := range l.Images {
-			if repository := source.ImageName(v.Text); repository == image.NewName || repository == image.Name {
+			if repository := object.ImageName(v.Text); repository == image.NewName || repository == image.Name {
 				return l.positionOf("images[" + strconv.Itoa(i) + "]." + changedImageField(image)), true
 			}
 		}

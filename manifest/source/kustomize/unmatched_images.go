@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 )
@@ -44,7 +45,7 @@ func (l *layer) imageEntries() (all []*imageEntry) {
 // apply returns an image with the name that the entry gives it.
 func (e *imageEntry) apply(image string) string {
 	const limit = 1000 // the maximum number of names to keep for a suggestion
-	name := source.ImageName(image)
+	name := object.ImageName(image)
 	if !e.matches(image) {
 		if len(e.seen) < limit {
 			e.seen[name] = true
@@ -57,7 +58,7 @@ func (e *imageEntry) apply(image string) string {
 
 // isResult reports whether a built image is what the entry asks for.
 func (e *imageEntry) isResult(image string) bool {
-	name := source.ImageName(image)
+	name := object.ImageName(image)
 	return name == cmp.Or(e.NewName, e.Name) &&
 		strings.Contains(image[len(name):], e.NewTag) && strings.HasSuffix(image, e.Digest)
 }
@@ -118,7 +119,7 @@ func (o *origins) applyImages(from *origin, entries map[*layer][]*imageEntry) {
 // advice suggests the image that an unused entry was probably meant to match.
 func (e *imageEntry) advice() string {
 	names := slices.Sorted(maps.Keys(e.seen))
-	sameBase := func(name string) bool { return path.Base(name) == path.Base(source.ImageName(e.Name)) }
+	sameBase := func(name string) bool { return path.Base(name) == path.Base(object.ImageName(e.Name)) }
 	suggestion := display.Closest(e.Name, names)
 	if i := slices.IndexFunc(names, sameBase); i >= 0 {
 		suggestion = names[i]

@@ -22,10 +22,10 @@ var stoppingBackupTool = regexp.MustCompile(`(^|/)(docker-volume-backup|nautical
 // noteWhatCannotWork marks the services that are valid, but will not work as they are.
 func (c *converter) noteWhatCannotWork() {
 	for _, s := range c.all {
-		if dockerProxy.MatchString(source.ImageName(s.Image)) {
+		if dockerProxy.MatchString(object.ImageName(s.Image)) {
 			c.noteProxy(s)
 		}
-		if stoppingBackupTool.MatchString(source.ImageName(s.Image)) {
+		if stoppingBackupTool.MatchString(object.ImageName(s.Image)) {
 			c.note(object.CodeNoEffect, s.key.Child("image"), "this tool can stop containers for a backup, but %s",
 				stopIsUndone)
 		}
