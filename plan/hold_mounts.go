@@ -74,6 +74,9 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 	before, after := containerSet{}, containerSet{}
 	for i := range p.Changes {
 		c := &p.Changes[i]
+		if c.Action == Record {
+			continue // the workload stays, although After is nil
+		}
 		before.add(c.Key, c.Before)
 		after.add(c.Key, c.After)
 	}

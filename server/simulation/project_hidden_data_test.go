@@ -72,7 +72,9 @@ func TestP13FolderThatGetsAnotherVolumeIsHeld(t *testing.T) {
 			before: whole + uploads, after: mounting("web", "./uploads:/srv, ./logs:/logs"),
 			held: "shop/web", path: "/logs",
 		},
-		"the project replaces a folder": {before: uploads, after: whole, held: "shop/app", path: "/app/uploads"},
+		"the project replaces a folder": {
+			before: uploads, after: whole, held: "shop/app, shop/web", path: "shop/app:/app/uploads",
+		},
 		"another part of a volume": {
 			before: whole + mounting("web", "./data/a:/a"), after: whole + mounting("web", "./data/a:/a, ./data/b:/b"),
 			held: "shop/app, shop/web", path: "/app/data/b",
@@ -131,6 +133,7 @@ func TestP13RenamedServiceWithoutItsMountIsHeld(t *testing.T) {
 	for name, tc := range map[string]mountChange{
 		"without the mount": {before: web, after: mounting("app", ""), held: "shop/web", path: "shop/web:/a"},
 		"with the mount":    {before: web, after: mounting("app", "one:/a")},
+		"only a new line":   {before: web, after: mounting("app", "") + "\n  " + web},
 		"split in two":      {before: web, after: mounting("app", "one:/a") + mounting("cron", "")},
 	} {
 		t.Run(name, tc.run)
