@@ -189,6 +189,25 @@ func TestContainerStartErrorIsReported(t *testing.T) {
 	})
 }
 
+// lateResponseEngine is an engine that lists a started container before it responds to the start.
+type lateResponseEngine struct{ runtime.Engine }
+
+func (e lateResponseEngine) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
+	defer time.Sleep(time.Second)
+	return e.Engine.StartContainer(ctx, s, cfg)
+}
+
+func TestStartErrorThatRelistShowsFirstIsReported(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.stop()
+		c.startOn(lateResponseEngine{c.engine})
+		c.engine.Behave(always(runtimetest.Behaviour{StartErr: errors.New("permission denied")}))
+		c.server.bind(aPod("web"))
+		c.advance(5 * time.Second)
+		c.wantStatus("uid-web", "Running app#1:RunContainerError")
+	})
+}
+
 func TestOOMKilledIsReported(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.engine.Behave(always(runtimetest.Behaviour{

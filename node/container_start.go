@@ -191,6 +191,10 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 		if errors.Is(err, runtime.ErrImageGone) {
 			state.Unrestartable = req.restarts
 		}
+		if last := o.latest(req.container.Name); last != nil && last.Attempt == req.attempt && last.failedStart() {
+			state.Failure = syncFailure{} // a relist was faster, and the instance holds the error
+			return
+		}
 		recordFailure(o, &state.Failure, failure, runtime.RetryBackoff)
 	}, err
 }
