@@ -65,6 +65,9 @@ func describeLoss(loss *object.DataLoss) string {
 		return fmt.Sprintf("went back to backup %s, and has lost the writes after it, %s", loss.Backup, span)
 	case object.LossUnknown:
 		return "may have lost writes: the record of its losses is unreadable"
+	case object.LossUnmounted:
+		return fmt.Sprintf("was unmounted from %s at %s, because a new image had no VOLUME there; "+
+			"what that image writes there is lost with its container", loss.Path, loss.Until.UTC().Format(time.RFC3339))
 	case object.LossEmpty:
 		return "started empty, and has lost any writes " + span
 	}
@@ -103,6 +106,9 @@ func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, lo
 		} else {
 			step.Text += undo(other.Name)
 		}
+	case loss.Cause == object.LossUnmounted:
+		step.Name = volume.Name
+		step.Text = "the earlier files are still on it: to use them again, go back to an image with that VOLUME"
 	case loss.Cause == object.LossLaterBackup:
 		step.Ref = Ref{Kind: kindBackup, Namespace: claim.Namespace, Name: claim.Name}
 		step.Text = "backup " + loss.Backup + " is of that volume" + undo(loss.Backup)

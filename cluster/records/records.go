@@ -58,6 +58,8 @@ var All = map[string][]record.Record{
 	"PersistentVolume": {dockeropts.TakeoverRecord, lineage.LossesRecord, release.PasswordsRecord},
 	"Secret":           {dockeropts.FilesRecord, object.EncryptedRecord},
 	"Service":          {traffic.BalancerRecord},
+
+	"PersistentVolumeClaim": {dockeropts.ImagePathsRecord},
 }
 
 // Unreadable returns the records of an object that cannot be decoded.

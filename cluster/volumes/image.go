@@ -51,15 +51,20 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 // ImageMounts returns the VOLUMEs of a container's image, each with the volume of the Pod that keeps it. The node
 // reports them once it has created the container.
 func ImageMounts(pod *corev1.Pod, container string) []corev1.VolumeMountStatus {
+	return containerStatus(pod, container).VolumeMounts
+}
+
+// containerStatus returns the zero value if a container has no status.
+func containerStatus(pod *corev1.Pod, container string) corev1.ContainerStatus {
 	s := &pod.Status
 	for _, statuses := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
 		for i := range statuses {
 			if statuses[i].Name == container {
-				return statuses[i].VolumeMounts
+				return statuses[i]
 			}
 		}
 	}
-	return nil
+	return corev1.ContainerStatus{}
 }
 
 // HasMountedImageClaim reports whether a container of a Pod has had a volume for an image claim.

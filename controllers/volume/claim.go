@@ -111,6 +111,7 @@ func addOwnedClaims(r state.Reader, owner object.Object, add func(state.Key)) {
 
 func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	syncImageClaim(tx, key, now)
+	volumes.TrackImagePaths(tx, key, now)
 	syncDatabaseMark(tx, key, now)
 	claim, ok := state.Get[*corev1.PersistentVolumeClaim](tx, key)
 	if !ok {

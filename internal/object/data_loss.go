@@ -6,6 +6,9 @@ import "time"
 // ClusterStatus.UndeclaredWorkloads.
 const RecoveryLevel = 7
 
+// UnmountedLevel added LossUnmounted.
+const UnmountedLevel = 10
+
 // DataLossAnnotation of a PersistentVolume lists its DataLosses, as JSON. Nodes store it with the data, and backups
 // have it as a tag.
 const DataLossAnnotation = "mainstay.dev/data-loss"
@@ -28,6 +31,8 @@ type DataLoss struct {
 	History string `json:"history,omitempty"`
 	Volume  string `json:"volume,omitempty"`
 	Node    string `json:"node,omitempty"`
+	// Path is where a container had the volume, for LossUnmounted. It needs UnmountedLevel.
+	Path string `json:"path,omitempty"`
 	// Accepted means that a commit has confirmed the loss.
 	Accepted bool `json:"accepted,omitempty"`
 }
@@ -41,5 +46,6 @@ const (
 	LossEmpty       LossCause = "Empty"       // it got an empty volume
 	LossOtherVolume LossCause = "OtherVolume" // it has used another volume
 	LossLaterBackup LossCause = "LaterBackup" // there is a backup of a volume that has replaced this one
+	LossUnmounted   LossCause = "Unmounted"   // a new image lacks a VOLUME that the claim has kept
 	LossUnknown     LossCause = "Unknown"     // the record of its losses was unreadable
 )

@@ -75,6 +75,9 @@ const (
 // ServedByCompose is True for a Pod that is WaitingForTakeover while Compose's containers still run its project.
 const ServedByCompose corev1.PodConditionType = "mainstay.dev/ServedByCompose"
 
+// ImagePathsRecord, on a claim that keeps the VOLUMEs of an image, has those of the container that ran last.
+var ImagePathsRecord = &record.Annotation[[]string]{Key: "mainstay.dev/image-paths"}
+
 // ImageVolume returns the volume of a Pod that keeps the VOLUMEs of a container's image, or "". It is faster than
 // ContainerOptionsOf.
 func ImageVolume(annotations map[string]string, container string) string {
