@@ -138,8 +138,8 @@ func (c *projectChange) isFileOf(file, folder mount) bool {
 	return false
 }
 
-// volumePaths returns the VOLUMEs of a service's image. If it has kept some but no container names them, as with no
-// replicas, they may be anywhere.
+// volumePaths returns the VOLUMEs of a service's image. If it has kept some, but neither a container nor the claim
+// names them, they may be anywhere.
 func (c *projectChange) volumePaths(service string, old, next serviceMounts) (paths []string) {
 	for pod := range state.List[*corev1.Pod](c.r, c.namespace) {
 		for _, m := range volumes.ImageMounts(pod, service) {
@@ -149,6 +149,10 @@ func (c *projectChange) volumePaths(service string, old, next serviceMounts) (pa
 	kept := mount{location: location{claim: old.imageClaim}, sort: unnamedMount}
 	if len(paths) > 0 || old.imageClaim == "" || !kept.hasData(c.r, c.namespace) {
 		return paths
+	}
+	claim, exists := state.Get[*corev1.PersistentVolumeClaim](c.r, c.key(old.imageClaim))
+	if exists && dockeropts.ImagePathsRecord.OrZero(claim) != nil {
+		return dockeropts.ImagePathsRecord.OrZero(claim)
 	}
 	paths = slices.DeleteFunc(pathsIn(old.declared, next.declared), func(at string) bool {
 		return old.declared[at].sort == gitMount || next.declared[at].sort == gitMount

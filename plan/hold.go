@@ -45,6 +45,8 @@ type Hold struct {
 	Mounts     []string `json:"mounts,omitempty"`     // Compose services and workloads in which files would be hidden
 	Paths      []string `json:"paths,omitempty"`      // the paths of those files, as namespace/service:path
 	Unmounted  []string `json:"unmounted,omitempty"`  // further such paths, which would be left without a volume
+	Removed    []string `json:"removed,omitempty"`    // further such paths, of containers that would be removed
+	Added      []string `json:"added,omitempty"`      // the new services and workloads that have no volume at those
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Unscoped   []string `json:"unscoped,omitempty"`   // trailers that act on data, but do not name this cluster
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
@@ -76,6 +78,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	mounts := p.mountChanges(r)
 	h.Mounts = mounts.workloads
 	h.Paths, h.Unmounted = mounts.hidden, mounts.unmounted
+	h.Removed, h.Added = mounts.removed, mounts.added
 	h.Replacements = p.replacements()
 	for _, name := range h.Namespaces {
 		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
@@ -284,7 +287,7 @@ func (h *Hold) replacementReason() string {
 
 func (h *Hold) mountReasons() (reasons []string) {
 	hidden := h.Paths
-	if len(hidden) == 0 && len(h.Unmounted) == 0 { // from an older server
+	if len(hidden)+len(h.Unmounted)+len(h.Removed) == 0 { // from an older server
 		hidden = h.Mounts
 	}
 	if len(hidden) > 0 {
@@ -294,6 +297,11 @@ func (h *Hold) mountReasons() (reasons []string) {
 	if len(h.Unmounted) > 0 {
 		reasons = append(reasons, "it would leave "+display.FirstFew(h.Unmounted)+
 			" without a volume, so anything that is still written there would be lost with the container")
+	}
+	if len(h.Removed) > 0 {
+		reasons = append(reasons, "it would remove a container with a volume ("+display.FirstFew(h.Removed)+
+			") and add one that declares none at that path ("+display.FirstFew(h.Added)+
+			"), so if that is a rename, the program would lose its files")
 	}
 	return reasons
 }

@@ -3,8 +3,6 @@ package plan
 import (
 	"slices"
 
-	batchv1 "k8s.io/api/batch/v1"
-
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -26,6 +24,9 @@ type mountChanges struct {
 	// unmounted are the paths that are on a writable volume now, and would be on none. Nothing fails if the program
 	// goes on writing there, but those files are deleted with the container.
 	unmounted []string
+	// removed are the paths at which removed containers write to a volume, and at which no new container has one. added
+	// are the workloads of those new containers.
+	removed, added []string
 }
 
 func (m *mountChanges) add(workload state.Key, hidden, unmounted []string) {
@@ -51,21 +52,15 @@ type containerID struct {
 func (id containerID) isService() bool { return id.name == "" }
 
 // containerSet has the containers of a plan's workloads, either before or after their change.
-type containerSet map[containerID]container
-
-type container struct {
-	serviceMounts
-	isJob bool
-}
+type containerSet map[containerID]serviceMounts
 
 func (s containerSet) add(key state.Key, workload object.Object) {
-	_, isJob := workload.(*batchv1.Job)
 	for name, mounts := range containersOf(workload) {
 		id := containerID{key, name}
 		if isOfProject(workload) {
 			id = containerID{workload: state.Key{Namespace: key.Namespace, Name: name}}
 		}
-		s[id] = container{mounts, isJob}
+		s[id] = mounts
 	}
 }
 
@@ -81,57 +76,90 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		after.add(c.Key, c.After)
 	}
 	projects := map[string]*projectChange{}
+	projectOf := func(namespace string) *projectChange {
+		if projects[namespace] == nil {
+			projects[namespace] = p.projectChange(r, namespace)
+		}
+		return projects[namespace]
+	}
 	for id, next := range after {
 		namespace, old := id.workload.Namespace, before[id]
 		if !id.isService() {
 			changes.add(id.workload, nil, unmountedPaths(r, namespace, old.declared, next.declared))
 			continue
 		}
-		if projects[namespace] == nil {
-			projects[namespace] = p.projectChange(r, namespace)
-		}
-		hidden, unmounted := projects[namespace].changedPaths(id.workload.Name, old.serviceMounts, next.serviceMounts)
+		hidden, unmounted := projectOf(namespace).changedPaths(id.workload.Name, old, next)
 		changes.add(id.workload, hidden, unmounted)
 	}
-	changes.addRenamed(r, before, after)
-	for _, list := range []*[]string{&changes.workloads, &changes.hidden, &changes.unmounted} {
-		slices.Sort(*list)
-		*list = slices.Compact(*list)
-	}
+	changes.addRemoved(r, before, after, projectOf)
+	changes.sort()
 	return changes
 }
 
-// addRenamed compares each removed container with the new ones of its namespace that run the same image, because a
-// rename must not hide the loss of a volume. Jobs do not count: one that replaces another usually does other work.
-func (m *mountChanges) addRenamed(r state.Reader, before, after containerSet) {
-	type program struct{ namespace, image string }
-	added := map[program]mountTable{} // the mounts that are not ephemeral
+func (m *mountChanges) sort() {
+	for _, list := range []*[]string{&m.workloads, &m.hidden, &m.unmounted, &m.removed, &m.added} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+}
+
+// addRemoved compares each removed container with the new ones of its namespace. Nothing says whether one of them is
+// the same program under a new name, and a rename must not hide the loss of a volume.
+func (m *mountChanges) addRemoved(r state.Reader, before, after containerSet, projectOf func(string) *projectChange) {
+	added := map[string]*newContainers{} // by namespace
 	for id, next := range after {
-		if _, existed := before[id]; existed || next.isJob {
+		if _, existed := before[id]; existed {
 			continue
 		}
-		key := program{id.workload.Namespace, next.image}
-		if added[key] == nil {
-			added[key] = mountTable{}
+		namespace := id.workload.Namespace
+		if added[namespace] == nil {
+			added[namespace] = &newContainers{mounts: mountTable{}}
 		}
-		for at, now := range next.declared {
-			if !now.sort.isEphemeral() {
-				added[key][at] = now
-			}
-		}
+		added[namespace].add(id.workload, next.declared)
 	}
 	for id, old := range before {
-		_, stays := after[id]
-		mounts, isReplaced := added[program{id.workload.Namespace, old.image}]
-		if !stays && isReplaced && !old.isJob {
-			m.add(id.workload, nil, unmountedPaths(r, id.workload.Namespace, old.declared, mounts))
+		namespace := id.workload.Namespace
+		successors, mounts := added[namespace], old.declared
+		if _, stays := after[id]; stays || successors == nil {
+			continue
+		}
+		if id.isService() && old.imageClaim != "" {
+			mounts = old.withImage(projectOf(namespace).volumePaths(id.workload.Name, old, serviceMounts{}))
+		}
+		for _, at := range unmountedPaths(r, namespace, mounts, successors.mounts) {
+			m.workloads = append(m.workloads, id.workload.String())
+			m.removed = append(m.removed, id.workload.String()+":"+at)
+			m.added = append(m.added, successors.workloads...)
+			successors.workloads = nil // they are listed once
+		}
+	}
+}
+
+// newContainers are the containers that a plan adds to a namespace.
+type newContainers struct {
+	workloads []string
+	mounts    mountTable // at each path, a volume if any of them has one there
+}
+
+func (n *newContainers) add(workload state.Key, mounts mountTable) {
+	n.workloads = append(n.workloads, workload.String())
+	for at, m := range mounts {
+		if n.mounts[at].sort.isEphemeral() && m.sort != otherMount {
+			n.mounts[at] = m
 		}
 	}
 }
 
 // unmountedPaths returns the paths at which a container can write to a volume now, and would have none.
 func unmountedPaths(r state.Reader, namespace string, before, after mountTable) (paths []string) {
-	for at, was := range before {
+	candidates := pathsIn(before)
+	for at, now := range after {
+		if _, isListed := before[at]; now.sort == scratchMount && !isListed {
+			candidates = append(candidates, at) // it may be inside a volume
+		}
+	}
+	for _, at := range candidates {
+		was := before.at(at)
 		isWritable := was.sort.isData() && !was.isReadOnly
 		if isWritable && after.at(at).sort.isEphemeral() && was.hasData(r, namespace) {
 			paths = append(paths, at)

@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -65,7 +66,7 @@ func TestHoldWhenManifestRemovesVolume(t *testing.T) {
   selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {
     volumes: [{name: host, hostPath: {path: /srv/db}}, {name: run, hostPath: {path: /run/db}},
       {name: share, nfs: {server: nas, path: /db}}, {name: empty, emptyDir: {}},
-      {name: unused, persistentVolumeClaim: {claimName: unused}}],
+      {name: files, configMap: {name: o}}, {name: unused, persistentVolumeClaim: {claimName: unused}}],
     containers: [{name: db, image: app, volumeMounts: [%s]}]}}}}`
 		claim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: unused, namespace: default},
   spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
@@ -79,17 +80,20 @@ func TestHoldWhenManifestRemovesVolume(t *testing.T) {
 		before, after string
 		isHeld        bool
 	}{
-		"a claim":              {before: own, isHeld: true},
-		"a host path":          {before: "{name: host, mountPath: /a}", isHeld: true},
-		"a share":              {before: "{name: share, mountPath: /a}", isHeld: true},
-		"an emptyDir instead":  {before: own, after: "{name: empty, mountPath: /a}", isHeld: true},
-		"another path":         {before: own, after: "{name: own, mountPath: /b}", isHeld: true},
-		"a share instead":      {before: own, after: "{name: share, mountPath: /a}"},
-		"a trailing slash":     {before: own, after: "{name: own, mountPath: /a/}"},
-		"a read-only mount":    {before: "{name: own, mountPath: /a, readOnly: true}"},
-		"an emptyDir":          {before: "{name: empty, mountPath: /a}"},
-		"a path of the system": {before: "{name: run, mountPath: /a}"},
-		"a claim without data": {before: "{name: unused, mountPath: /a}"},
+		"a claim":               {before: own, isHeld: true},
+		"a host path":           {before: "{name: host, mountPath: /a}", isHeld: true},
+		"a share":               {before: "{name: share, mountPath: /a}", isHeld: true},
+		"an emptyDir instead":   {before: own, after: "{name: empty, mountPath: /a}", isHeld: true},
+		"another path":          {before: own, after: "{name: own, mountPath: /b}", isHeld: true},
+		"an emptyDir inside":    {before: own, after: own + ", {name: empty, mountPath: /a/b}", isHeld: true},
+		"a ConfigMap inside":    {before: own, after: own + ", {name: files, mountPath: /a/b}"},
+		"an emptyDir beside it": {before: own, after: own + ", {name: empty, mountPath: /ab}"},
+		"a share instead":       {before: own, after: "{name: share, mountPath: /a}"},
+		"a trailing slash":      {before: own, after: "{name: own, mountPath: /a/}"},
+		"a read-only mount":     {before: "{name: own, mountPath: /a, readOnly: true}"},
+		"an emptyDir":           {before: "{name: empty, mountPath: /a}"},
+		"a path of the system":  {before: "{name: run, mountPath: /a}"},
+		"a claim without data":  {before: "{name: unused, mountPath: /a}"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storeWithoutHolds(t)
@@ -101,7 +105,7 @@ func TestHoldWhenManifestRemovesVolume(t *testing.T) {
 			if hold == nil {
 				return
 			}
-			if !strings.HasPrefix(hold.Reason(), "it would leave default/db:/a without a volume") {
+			if !regexp.MustCompile("^it would leave default/db:/a(/b)? without a volume").MatchString(hold.Reason()) {
 				t.Errorf("the reason is %q", hold.Reason())
 			}
 			if hold.Confirm != confirm+" (cluster home)" || !hold.ConfirmedBy(confirm) || hold.ConfirmedBy("") {
@@ -130,13 +134,13 @@ func TestHoldWhenRenamedWorkloadLosesVolume(t *testing.T) {
 		before, after workload
 		isHeld        bool
 	}{
-		"the container":   {db, workload{"Deployment", "db", "main", "db:1", "/b"}, true},
-		"the workload":    {db, workload{"Deployment", "store", "db", "db:2", "/b"}, true},
-		"the kind":        {db, workload{"StatefulSet", "db", "db", "db:1", "/b"}, true},
-		"the mount stays": {db, workload{"Deployment", "store", "main", "db:1", "/a"}, false},
-		"another program": {db, workload{"Deployment", "web", "web", "web:1", "/b"}, false},
-		"a new Job":       {db, workload{"Job", "export", "db", "db:1", "/b"}, false},
-		"a removed Job":   {job, workload{"Deployment", "store", "db", "db:1", "/b"}, false},
+		"the container":         {db, workload{"Deployment", "db", "main", "db:1", "/b"}, true},
+		"the workload":          {db, workload{"Deployment", "store", "db", "db:2", "/b"}, true},
+		"the kind":              {db, workload{"StatefulSet", "db", "db", "db:1", "/b"}, true},
+		"the mount stays":       {db, workload{"Deployment", "store", "main", "db:1", "/a"}, false},
+		"the image too":         {db, workload{"Deployment", "store", "main", "store:1", "/b"}, true},
+		"a Job":                 {job, workload{"Job", "export", "db", "db:1", "/b"}, true},
+		"a Job keeps its mount": {job, workload{"Job", "export", "db", "db:1", "/a"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storeWithoutHolds(t)

@@ -21,7 +21,8 @@ type mountSort int
 
 const (
 	noMount      mountSort = iota
-	otherMount             // it keeps no data, like a tmpfs
+	scratchMount           // a tmpfs or an emptyDir
+	otherMount             // it keeps no data either, like a ConfigMap
 	namedMount             // a named volume, or an absolute path
 	unnamedMount           // an anonymous volume, or a VOLUME of the image
 	gitMount
@@ -34,7 +35,7 @@ func (s mountSort) isRelativeData() bool { return s == dataMount || s == folderM
 func (s mountSort) isData() bool { return s == namedMount || s == unnamedMount || s.isRelativeData() }
 
 // isEphemeral reports whether what a container writes there is deleted with the container or its Pod.
-func (s mountSort) isEphemeral() bool { return s == noMount || s == otherMount }
+func (s mountSort) isEphemeral() bool { return s == noMount || s == scratchMount || s == otherMount }
 
 // location is where files are stored.
 type location struct {
@@ -68,7 +69,6 @@ func (t mountTable) at(name string) mount {
 // serviceMounts are the mounts of a Compose service, or of another container.
 type serviceMounts struct {
 	declared   mountTable
-	image      string // without its tag, so all images that a namespace builds have the same
 	imageClaim string // keeps the image's VOLUMEs; "" for replicas and one-off services
 }
 
@@ -115,11 +115,7 @@ func containersOf(workload object.Object) iter.Seq2[string, serviceMounts] {
 		byVolume := wholeVolumes(workload, spec)
 		for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
 			options, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validated
-			mounts := serviceMounts{
-				declared:   declaredMounts(byVolume, c, options),
-				image:      object.ImageName(c.Image),
-				imageClaim: imageClaims[c.Name],
-			}
+			mounts := serviceMounts{declared: declaredMounts(byVolume, c, options), imageClaim: imageClaims[c.Name]}
 			if !yield(c.Name, mounts) {
 				return
 			}
@@ -144,14 +140,14 @@ func wholeVolumes(workload object.Object, spec *corev1.PodSpec) map[string]mount
 func declaredMounts(byVolume map[string]mount, c *corev1.Container, options dockeropts.ContainerOptions) mountTable {
 	table := mountTable{}
 	for at := range options.Tmpfs {
-		table[pathpkg.Join("/", at)] = mount{sort: otherMount}
+		table[pathpkg.Join("/", at)] = mount{sort: scratchMount}
 	}
 	for _, declared := range options.OwnMounts(c) {
 		m := byVolume[declared.Name]
 		m.path = pathpkg.Join("/", m.path, declared.SubPath)
 		switch share := options.Mounts[declared.MountPath].Share; {
 		case share != nil && share.Type == "tmpfs":
-			m.sort = otherMount
+			m.sort = scratchMount
 		case share != nil:
 			m = mount{location: location{path: pathpkg.Join("/", share.Device, share.SubPath)}, sort: namedMount}
 		case options.Folders[declared.MountPath].Files != "":
@@ -183,6 +179,8 @@ func mountOf(v *corev1.Volume) (m mount) {
 		m.sort = unnamedMount
 	case m.claim != "", v.NFS != nil, v.HostPath != nil && !composeview.IsSystemPath(m.path):
 		m.sort = namedMount
+	case v.EmptyDir != nil, v.Ephemeral != nil:
+		m.sort = scratchMount
 	default:
 		m.sort = otherMount
 	}

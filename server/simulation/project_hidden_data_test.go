@@ -120,9 +120,13 @@ func TestP13RemovedMountIsHeld(t *testing.T) {
 		"a mistyped target":   held("one:/a", "one:/aa"),
 		"a deeper target":     held("one:/a", "one:/a/b"),
 		"a tmpfs":             held("one:/a", "{type: tmpfs, target: /a}"),
-		"a read-only mount":   {before: mounting("web", "one:/a:ro"), after: mounting("web", "")},
-		"a volume above it":   {before: mounting("web", "one:/a, two:/a/b"), after: mounting("web", "one:/a")},
-		"the whole service":   {before: mounting("web", "one:/a") + mounting("app", ""), after: mounting("app", "")},
+		"a tmpfs inside": {
+			before: mounting("web", "one:/a"), after: mounting("web", "one:/a, {type: tmpfs, target: /a/b}"),
+			held: "shop/web", path: "shop/web:/a/b",
+		},
+		"a read-only mount": {before: mounting("web", "one:/a:ro"), after: mounting("web", "")},
+		"a volume above it": {before: mounting("web", "one:/a, two:/a/b"), after: mounting("web", "one:/a")},
+		"the whole service": {before: mounting("web", "one:/a") + mounting("app", ""), after: mounting("app", "")},
 	} {
 		t.Run(name, tc.run)
 	}
@@ -131,10 +135,19 @@ func TestP13RemovedMountIsHeld(t *testing.T) {
 func TestP13RenamedServiceWithoutItsMountIsHeld(t *testing.T) {
 	web := mounting("web", "one:/a")
 	for name, tc := range map[string]mountChange{
-		"without the mount": {before: web, after: mounting("app", ""), held: "shop/web", path: "shop/web:/a"},
-		"with the mount":    {before: web, after: mounting("app", "one:/a")},
-		"only a new line":   {before: web, after: mounting("app", "") + "\n  " + web},
-		"split in two":      {before: web, after: mounting("app", "one:/a") + mounting("cron", "")},
+		"without the mount":  {before: web, after: mounting("app", ""), held: "shop/web", path: "shop/web:/a"},
+		"with another image": {before: web, after: "app: {image: slow:1}", held: "shop/web", path: "(shop/app)"},
+		"with data in a VOLUME": {
+			before: "db: {image: app:2}", after: "store: {image: app:2}",
+			held: "shop/db", path: "shop/db:" + runtimetest.VolumePath,
+		},
+		"with that data on a named volume": {
+			before: "db: {image: app:2}", after: "store: {image: app:2, volumes: [one:" + runtimetest.VolumePath + "]}",
+			message: "Rename-Volume: shop/db.image shop/one",
+		},
+		"with the mount":  {before: web, after: mounting("app", "one:/a")},
+		"only a new line": {before: web, after: mounting("app", "") + "\n  " + web},
+		"split in two":    {before: web, after: mounting("app", "one:/a") + mounting("cron", "")},
 	} {
 		t.Run(name, tc.run)
 	}
@@ -181,6 +194,37 @@ func TestP13HiddenImageVolumeIsHeld(t *testing.T) {
 	} {
 		t.Run(name, tc.run)
 	}
+}
+
+// Only a node sees the image, so the commit cannot be held.
+func TestP13DroppedImageVolumeIsReported(t *testing.T) {
+	project := func(image string) string { return "services: {db: {image: " + image + "}}" }
+	runProject(t, project("app:2"), func(t *testing.T, c *projectCluster) {
+		wantReport := func(when string, want bool) {
+			t.Helper()
+			report := fmt.Sprintf("%+v", c.health())
+			if strings.Contains(report, "was unmounted from "+runtimetest.VolumePath) != want {
+				t.Fatalf("%s, the report is %s", when, report)
+			}
+		}
+		c.push(project("app:2, environment: [A=1]"), "")
+		wantReport("with the same image", false)
+		c.push(project("app:1"), "")
+		wantReport("without the VOLUME", true)
+		c.rebuild()
+		c.join("n1")
+		wantReport("after a rebuild", true)
+		c.commit(projectFiles(project("app:1"), ""), "accept\n\nAccept-Data-Loss: shop/db.image")
+		wantReport("after the confirmation", false)
+		c.push(project("app:1, volumes: [/other]"), "")
+		if head := c.head(); head.Phase != object.RevisionConverged {
+			t.Errorf("a new mount hides nothing, but the commit is %s: %s", head.Phase, head.Message)
+		}
+		c.push(project("app:2, volumes: [/other]"), "")
+		wantReport("with the VOLUME again", false)
+		c.push(project("app:1, volumes: [/other]"), "")
+		wantReport("the second time", true)
+	})
 }
 
 // No container tells the paths of the image's VOLUMEs.
