@@ -40,11 +40,11 @@ func judgeDataLoss(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim)
 	v := verdict{Check: Check{State: Degraded, Reason: ReasonDataLost, Advisory: true}}
 	v.Since = losses[len(losses)-1].Until
 	for _, loss := range slices.Backward(losses) {
-		v.Steps = append(v.Steps, Step{
-			Ref:     subject,
-			Text:    display.OneLine(fmt.Sprintf("%s %s", wording.Name(claim), describeLoss(&loss))),
-			Command: commitCommand(in.view, "Accept the loss", trailer.AcceptDataLoss, key.String()),
-		})
+		step := Step{Ref: subject, Text: display.OneLine(wording.Name(claim).String() + " " + describeLoss(&loss))}
+		if loss.Cause != object.LossUnmounted { // that loss goes on, so accepting it is not the next step
+			step.Command = commitCommand(in.view, "Accept the loss", trailer.AcceptDataLoss, key.String())
+		}
+		v.Steps = append(v.Steps, step)
 		if step, ok := lostWrites(in, key, volume, &loss); ok {
 			v.Steps = append(v.Steps, step)
 		}
@@ -108,7 +108,9 @@ func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, lo
 		}
 	case loss.Cause == object.LossUnmounted:
 		step.Name = volume.Name
-		step.Text = "the earlier files are still on it: to use them again, go back to an image with that VOLUME"
+		step.Text = fmt.Sprintf("the earlier files are still on the volume, and an image with that VOLUME gets them: "+
+			"once the path is on a volume again, or if it needs none, commit the line %q",
+			trailerLine(in.view, trailer.AcceptDataLoss, claim.String()))
 	case loss.Cause == object.LossLaterBackup:
 		step.Ref = Ref{Kind: kindBackup, Namespace: claim.Namespace, Name: claim.Name}
 		step.Text = "backup " + loss.Backup + " is of that volume" + undo(loss.Backup)

@@ -21,14 +21,19 @@ func deployments(b *testing.B, n int, image string) (out []plan.Desired) {
 	return out
 }
 
-func benchmarkCompute(b *testing.B, image string, changed int) {
+// deployedStore returns a store with many Deployments, and their declarations with an image.
+func deployedStore(b *testing.B, image string) (*state.Store, []plan.Desired) {
 	const n = 4000
 	s := statetest.New(b)
 	statetest.Update(b, s, func(tx *state.Txn) {
 		p, _ := plan.Compute(deployments(b, n, "web:1"), rules, tx)
 		plan.Apply(tx, p, commitA, time.Unix(0, 0))
 	})
-	want := deployments(b, n, image)
+	return s, deployments(b, n, image)
+}
+
+func benchmarkCompute(b *testing.B, image string, changed int) {
+	s, want := deployedStore(b, image)
 	for b.Loop() {
 		p, problems := plan.Compute(want, rules, s.View())
 		if len(problems) > 0 || p.Counts.Changed != changed {
@@ -39,3 +44,14 @@ func benchmarkCompute(b *testing.B, image string, changed int) {
 
 func BenchmarkComputeUntouched(b *testing.B) { benchmarkCompute(b, "web:1", 0) }
 func BenchmarkComputeChanged(b *testing.B)   { benchmarkCompute(b, "web:2", 4000) }
+
+// BenchmarkHoldChanged checks the plan of BenchmarkComputeChanged.
+func BenchmarkHoldChanged(b *testing.B) {
+	s, want := deployedStore(b, "web:2")
+	p, _ := plan.Compute(want, rules, s.View())
+	for b.Loop() {
+		if hold := plan.HoldOf(&p, s.View(), ""); hold != nil {
+			b.Fatal(hold)
+		}
+	}
+}

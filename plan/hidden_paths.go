@@ -21,6 +21,7 @@ type projectChange struct {
 	r         state.Reader
 	namespace string
 	transfers []transferRequest
+	reported  map[string][]string // caches reportedVolumePaths
 	// before and after have the project's relative paths that are on volumes. Under Compose they form one tree, but
 	// here "." and "./uploads" have a volume each.
 	before, after mountTable
@@ -33,7 +34,7 @@ func (p *Plan) projectChange(r state.Reader, namespace string) *projectChange {
 			claims[claim.Name] = claim
 		}
 	}
-	change := &projectChange{r: r, namespace: namespace, transfers: p.transfers}
+	change := &projectChange{r: r, namespace: namespace, transfers: p.transfers, reported: map[string][]string{}}
 	change.before = foldersOf(claims)
 	for i := range p.Changes {
 		switch c := &p.Changes[i]; {
@@ -63,17 +64,6 @@ func foldersOf(claims map[string]object.Object) mountTable {
 		}
 	}
 	return folders
-}
-
-// changedPaths returns a service's paths for mountChanges. old is the zero value if the service is new.
-func (c *projectChange) changedPaths(service string, old, next serviceMounts) (hidden, unmounted []string) {
-	hidden = c.movedFolders(next.declared)
-	if old.declared == nil {
-		return hidden, nil
-	}
-	volumePaths := c.volumePaths(service, old, next)
-	hidden = append(hidden, c.hiddenIn(old, next, volumePaths)...)
-	return hidden, unmountedPaths(c.r, c.namespace, old.declared, next.withImage(volumePaths))
 }
 
 // movedFolders returns where a service's new mounts show a relative path whose data is on another volume now.
@@ -141,23 +131,33 @@ func (c *projectChange) isFileOf(file, folder mount) bool {
 // volumePaths returns the VOLUMEs of a service's image. If it has kept some, but neither a container nor the claim
 // names them, they may be anywhere.
 func (c *projectChange) volumePaths(service string, old, next serviceMounts) (paths []string) {
-	for pod := range state.List[*corev1.Pod](c.r, c.namespace) {
-		for _, m := range volumes.ImageMounts(pod, service) {
-			paths = append(paths, m.MountPath)
-		}
-	}
+	paths = c.reportedVolumePaths(service)
 	kept := mount{location: location{claim: old.imageClaim}, sort: unnamedMount}
 	if len(paths) > 0 || old.imageClaim == "" || !kept.hasData(c.r, c.namespace) {
 		return paths
 	}
-	claim, exists := state.Get[*corev1.PersistentVolumeClaim](c.r, c.key(old.imageClaim))
-	if exists && dockeropts.ImagePathsRecord.OrZero(claim) != nil {
-		return dockeropts.ImagePathsRecord.OrZero(claim)
+	if recorded := volumes.ImagePaths(c.r, c.key(old.imageClaim)); recorded != nil {
+		return recorded
 	}
 	paths = slices.DeleteFunc(pathsIn(old.declared, next.declared), func(at string) bool {
 		return old.declared[at].sort == gitMount || next.declared[at].sort == gitMount
 	})
 	return append(paths, "/")
+}
+
+// reportedVolumePaths returns the VOLUMEs that the containers of a service have.
+func (c *projectChange) reportedVolumePaths(service string) []string {
+	paths, isKnown := c.reported[service]
+	if isKnown {
+		return paths
+	}
+	for pod := range state.List[*corev1.Pod](c.r, c.namespace) {
+		for _, m := range volumes.ImageMounts(pod, service) {
+			paths = append(paths, m.MountPath)
+		}
+	}
+	c.reported[service] = paths
+	return paths
 }
 
 // losesData reports whether there may be data in one mount that another does not show.

@@ -46,7 +46,7 @@ type Hold struct {
 	Paths      []string `json:"paths,omitempty"`      // the paths of those files, as namespace/service:path
 	Unmounted  []string `json:"unmounted,omitempty"`  // further such paths, which would be left without a volume
 	Removed    []string `json:"removed,omitempty"`    // further such paths, of containers that would be removed
-	Added      []string `json:"added,omitempty"`      // the new services and workloads that have no volume at those
+	Added      []string `json:"added,omitempty"`      // the new services and workloads that lack those volumes
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Unscoped   []string `json:"unscoped,omitempty"`   // trailers that act on data, but do not name this cluster
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
@@ -299,9 +299,9 @@ func (h *Hold) mountReasons() (reasons []string) {
 			" without a volume, so anything that is still written there would be lost with the container")
 	}
 	if len(h.Removed) > 0 {
-		reasons = append(reasons, "it would remove a container with a volume ("+display.FirstFew(h.Removed)+
-			") and add one that declares none at that path ("+display.FirstFew(h.Added)+
-			"), so if that is a rename, the program would lose its files")
+		added := cmp.Or(display.FirstFew(h.Added), "many others")
+		reasons = append(reasons, "it would remove a container that has data at "+display.FirstFew(h.Removed)+
+			", and add "+added+" without that data, so if that is a rename, the program would lose its files")
 	}
 	return reasons
 }

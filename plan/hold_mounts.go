@@ -24,8 +24,8 @@ type mountChanges struct {
 	// unmounted are the paths that are on a writable volume now, and would be on none. Nothing fails if the program
 	// goes on writing there, but those files are deleted with the container.
 	unmounted []string
-	// removed are the paths at which removed containers write to a volume, and at which no new container has one. added
-	// are the workloads of those new containers.
+	// removed are such paths of removed containers, if a new container takes their place. added are the workloads of
+	// those new containers.
 	removed, added []string
 }
 
@@ -34,9 +34,7 @@ func (m *mountChanges) add(workload state.Key, hidden, unmounted []string) {
 		m.hidden = append(m.hidden, workload.String()+":"+at)
 	}
 	for _, at := range unmounted {
-		if !slices.Contains(hidden, at) {
-			m.unmounted = append(m.unmounted, workload.String()+":"+at)
-		}
+		m.unmounted = append(m.unmounted, workload.String()+":"+at)
 	}
 	if len(hidden) > 0 || len(unmounted) > 0 {
 		m.workloads = append(m.workloads, workload.String())
@@ -75,79 +73,92 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		before.add(c.Key, c.Before)
 		after.add(c.Key, c.After)
 	}
-	projects := map[string]*projectChange{}
-	projectOf := func(namespace string) *projectChange {
-		if projects[namespace] == nil {
-			projects[namespace] = p.projectChange(r, namespace)
-		}
-		return projects[namespace]
-	}
+	compare := &mountComparer{plan: p, r: r, projects: map[string]*projectChange{}}
+	added := map[string][]containerID{} // by namespace
 	for id, next := range after {
-		namespace, old := id.workload.Namespace, before[id]
-		if !id.isService() {
-			changes.add(id.workload, nil, unmountedPaths(r, namespace, old.declared, next.declared))
-			continue
+		namespace := id.workload.Namespace
+		if id.isService() {
+			changes.add(id.workload, compare.project(namespace).movedFolders(next.declared), nil)
 		}
-		hidden, unmounted := projectOf(namespace).changedPaths(id.workload.Name, old, next)
-		changes.add(id.workload, hidden, unmounted)
+		if old, existed := before[id]; existed {
+			hidden, unmounted := compare.lostPaths(id, old, next)
+			changes.add(id.workload, hidden, unmounted)
+		} else {
+			added[namespace] = append(added[namespace], id)
+		}
 	}
-	changes.addRemoved(r, before, after, projectOf)
+	for id, old := range before {
+		if _, stays := after[id]; !stays {
+			changes.addRemoved(compare, id, old, added[id.workload.Namespace], after)
+		}
+	}
 	changes.sort()
 	return changes
 }
 
+// sort also removes duplicates.
 func (m *mountChanges) sort() {
 	for _, list := range []*[]string{&m.workloads, &m.hidden, &m.unmounted, &m.removed, &m.added} {
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
 	}
+	m.unmounted = slices.DeleteFunc(m.unmounted, func(at string) bool {
+		_, isHidden := slices.BinarySearch(m.hidden, at)
+		return isHidden
+	})
 }
 
-// addRemoved compares each removed container with the new ones of its namespace. Nothing says whether one of them is
+// maxSuccessors bounds the comparisons for each removed container. With more new containers, any may lack its volumes.
+const maxSuccessors = 100
+
+// addRemoved compares a removed container with each new one of its namespace. Nothing says which of them, if any, is
 // the same program under a new name, and a rename must not hide the loss of a volume.
-func (m *mountChanges) addRemoved(r state.Reader, before, after containerSet, projectOf func(string) *projectChange) {
-	added := map[string]*newContainers{} // by namespace
-	for id, next := range after {
-		if _, existed := before[id]; existed {
-			continue
-		}
-		namespace := id.workload.Namespace
-		if added[namespace] == nil {
-			added[namespace] = &newContainers{mounts: mountTable{}}
-		}
-		added[namespace].add(id.workload, next.declared)
-	}
-	for id, old := range before {
-		namespace := id.workload.Namespace
-		successors, mounts := added[namespace], old.declared
-		if _, stays := after[id]; stays || successors == nil {
-			continue
-		}
-		if id.isService() && old.imageClaim != "" {
-			mounts = old.withImage(projectOf(namespace).volumePaths(id.workload.Name, old, serviceMounts{}))
-		}
-		for _, at := range unmountedPaths(r, namespace, mounts, successors.mounts) {
+func (m *mountChanges) addRemoved(
+	compare *mountComparer, id containerID, old serviceMounts, successors []containerID, after containerSet,
+) {
+	lacksVolumes := func(next serviceMounts) bool {
+		hidden, unmounted := compare.lostPaths(id, old, next)
+		for _, at := range slices.Concat(hidden, unmounted) {
 			m.workloads = append(m.workloads, id.workload.String())
 			m.removed = append(m.removed, id.workload.String()+":"+at)
-			m.added = append(m.added, successors.workloads...)
-			successors.workloads = nil // they are listed once
+		}
+		return len(hidden) > 0 || len(unmounted) > 0
+	}
+	if len(successors) > maxSuccessors {
+		lacksVolumes(serviceMounts{declared: mountTable{}})
+		return
+	}
+	for _, successor := range successors {
+		if lacksVolumes(after[successor]) {
+			m.added = append(m.added, successor.workload.String())
 		}
 	}
 }
 
-// newContainers are the containers that a plan adds to a namespace.
-type newContainers struct {
-	workloads []string
-	mounts    mountTable // at each path, a volume if any of them has one there
+// mountComparer compares the mounts of containers before and after a plan.
+type mountComparer struct {
+	plan     *Plan
+	r        state.Reader
+	projects map[string]*projectChange // by namespace
 }
 
-func (n *newContainers) add(workload state.Key, mounts mountTable) {
-	n.workloads = append(n.workloads, workload.String())
-	for at, m := range mounts {
-		if n.mounts[at].sort.isEphemeral() && m.sort != otherMount {
-			n.mounts[at] = m
-		}
+func (c *mountComparer) project(namespace string) *projectChange {
+	if c.projects[namespace] == nil {
+		c.projects[namespace] = c.plan.projectChange(c.r, namespace)
 	}
+	return c.projects[namespace]
+}
+
+// lostPaths returns a container's paths for mountChanges, if it gets other mounts.
+func (c *mountComparer) lostPaths(id containerID, old, next serviceMounts) (hidden, unmounted []string) {
+	namespace := id.workload.Namespace
+	if !id.isService() {
+		return nil, unmountedPaths(c.r, namespace, old.declared, next.declared)
+	}
+	project := c.project(namespace)
+	volumePaths := project.volumePaths(id.workload.Name, old, next)
+	hidden = project.hiddenIn(old, next, volumePaths)
+	return hidden, unmountedPaths(c.r, namespace, old.withImage(volumePaths), next.withImage(volumePaths))
 }
 
 // unmountedPaths returns the paths at which a container can write to a volume now, and would have none.

@@ -132,6 +132,9 @@ func (q *requestChecker) check(line string) (*transferRequest, error) {
 		q.named = append(q.named, key.String())
 	}
 	claim, _ := q.declaration(t.claim)
+	if claim == nil && t.isRename() && q.declaresImageClaim(t.claim) {
+		claim = &corev1.PersistentVolumeClaim{} // it is created once it has a volume
+	}
 	switch {
 	case tables.Level(q.r) < object.BackupsLevel:
 		return nil, errors.New("not all servers support it: upgrade the older ones")
@@ -163,10 +166,7 @@ func (q *requestChecker) declaration(key state.Key) (claim *corev1.PersistentVol
 				return o, true
 			}
 		case *appsv1.Deployment:
-			template := &o.Spec.Template
-			live, exists := state.Get[*corev1.PersistentVolumeClaim](q.r, key)
-			if exists && o.Namespace == key.Namespace &&
-				dockeropts.IsImageClaim(template.Annotations, &template.Spec, key.Name) {
+			if live, exists := state.Get[*corev1.PersistentVolumeClaim](q.r, key); exists && hasImageClaim(o, key) {
 				claim, isNeeded = live, true
 			}
 		case *appsv1.StatefulSet:
@@ -180,6 +180,18 @@ func (q *requestChecker) declaration(key state.Key) (claim *corev1.PersistentVol
 		}
 	}
 	return claim, isNeeded
+}
+
+func (q *requestChecker) declaresImageClaim(key state.Key) bool {
+	return slices.ContainsFunc(q.desired, func(d Desired) bool {
+		deployment, ok := d.Object.(*appsv1.Deployment)
+		return ok && hasImageClaim(deployment, key)
+	})
+}
+
+func hasImageClaim(d *appsv1.Deployment, key state.Key) bool {
+	template := &d.Spec.Template
+	return d.Namespace == key.Namespace && dockeropts.IsImageClaim(template.Annotations, &template.Spec, key.Name)
 }
 
 func (q *requestChecker) rename(

@@ -50,15 +50,17 @@ var All = map[string][]record.Record{
 		listening.Record, podspec.ExposedPortRecord, object.PinnedDigestsRecord, object.PulledDigestsRecord,
 		dockeropts.ContainerNamesRecord, dockeropts.VolumePathsRecord, dockerjoin.Record,
 	},
-	"ConfigMap":        {dockeropts.FilesRecord, object.EncryptedRecord},
-	"CronJob":          {cronspec.RunsRecord},
-	"DaemonSet":        {object.DaemonSetRevisionRecord},
-	"Job":              {jobbackoff.Record, cronspec.FailedPodRecord},
-	"Namespace":        {dockeropts.DockerVolumesRecord, dockeropts.ExternalNetworksRecord},
-	"PersistentVolume": {dockeropts.TakeoverRecord, lineage.LossesRecord, release.PasswordsRecord},
-	"Secret":           {dockeropts.FilesRecord, object.EncryptedRecord},
-	"Service":          {traffic.BalancerRecord},
+	"ConfigMap": {dockeropts.FilesRecord, object.EncryptedRecord},
+	"CronJob":   {cronspec.RunsRecord},
+	"DaemonSet": {object.DaemonSetRevisionRecord},
+	"Job":       {jobbackoff.Record, cronspec.FailedPodRecord},
+	"Namespace": {dockeropts.DockerVolumesRecord, dockeropts.ExternalNetworksRecord},
+	"Secret":    {dockeropts.FilesRecord, object.EncryptedRecord},
+	"Service":   {traffic.BalancerRecord},
 
+	"PersistentVolume": {
+		dockeropts.TakeoverRecord, lineage.LossesRecord, release.PasswordsRecord, dockeropts.ImagePathsRecord,
+	},
 	"PersistentVolumeClaim": {dockeropts.ImagePathsRecord},
 }
 

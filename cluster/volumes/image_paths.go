@@ -27,13 +27,12 @@ func TrackImagePaths(tx *state.Txn, key state.Key, now time.Time) {
 		return
 	}
 	kept, declared, isKnown := mountedPaths(pod, key.Name)
-	recorded, stored := dockeropts.ImagePathsRecord.OrZero(claim), BoundVolume(tx, claim)
-	isCurrent := recorded != nil && slices.Equal(recorded, kept)
-	if !isKnown || stored == nil || isCurrent {
+	stored := BoundVolume(tx, claim)
+	if !isKnown || stored == nil || hasImagePaths(claim, kept) && hasImagePaths(stored, kept) {
 		return
 	}
 	var losses []object.DataLoss
-	for _, at := range recorded {
+	for _, at := range ImagePaths(tx, key) {
 		contains := func(dir string) bool { return strings.HasPrefix(at+"/", dir+"/") }
 		if !slices.ContainsFunc(kept, contains) && !slices.Contains(declared, at) {
 			loss := newLoss(string(pod.UID)+" "+at, object.LossUnmounted, time.Time{}, now)
@@ -41,10 +40,28 @@ func TrackImagePaths(tx *state.Txn, key state.Key, now time.Time) {
 			losses = append(losses, loss)
 		}
 	}
-	if volume := stored.DeepCopy(); lineage.AddLosses(volume, losses...) {
-		tx.Update(volume)
-	}
+	volume := stored.DeepCopy()
+	lineage.AddLosses(volume, losses...)
+	dockeropts.ImagePathsRecord.Set(volume, kept)
+	tx.Update(volume)
 	state.Edit(tx, key, func(c *corev1.PersistentVolumeClaim) { dockeropts.ImagePathsRecord.Set(c, kept) })
+}
+
+// ImagePaths returns the VOLUMEs that an image claim has kept last, or nil if they are unknown. The claim's record
+// outlasts a move or a restore, and the volume's outlasts a rename.
+func ImagePaths(r state.Reader, key state.Key) (paths []string) {
+	if claim, exists := state.Get[*corev1.PersistentVolumeClaim](r, key); exists {
+		paths = dockeropts.ImagePathsRecord.OrZero(claim)
+	}
+	if volume := LastVolume(r, key); paths == nil && volume != nil {
+		paths = dockeropts.ImagePathsRecord.OrZero(volume)
+	}
+	return paths
+}
+
+func hasImagePaths(o object.Object, paths []string) bool {
+	recorded := dockeropts.ImagePathsRecord.OrZero(o)
+	return recorded != nil && slices.Equal(recorded, paths)
 }
 
 // newestImageClaimPod returns the newest Pod that has a claim as an image claim and is not being deleted, or nil.

@@ -43,7 +43,7 @@ func TestRandomLivesOfMounts(t *testing.T) {
 				old = next
 			}
 		})
-	}, 2, 26, 29)
+	})
 }
 
 // mountingService is the only service of a project.
@@ -52,7 +52,7 @@ type mountingService struct {
 	mounts      map[string]string // by path: a named volume, or tmpfs
 }
 
-var mountedPaths = []string{"/a", "/a/b", "/c", runtimetest.VolumePath}
+var mountedPaths = []string{"/a", "/a/b", "/c", runtimetest.VolumePath, runtimetest.VolumePath + "/b"}
 
 func (s mountingService) project() string {
 	var mounts []string

@@ -136,20 +136,53 @@ func TestP13RenamedServiceWithoutItsMountIsHeld(t *testing.T) {
 	web := mounting("web", "one:/a")
 	for name, tc := range map[string]mountChange{
 		"without the mount":  {before: web, after: mounting("app", ""), held: "shop/web", path: "shop/web:/a"},
-		"with another image": {before: web, after: "app: {image: slow:1}", held: "shop/web", path: "(shop/app)"},
+		"with another image": {before: web, after: "app: {image: slow:1}", held: "shop/web", path: "add shop/app"},
 		"with data in a VOLUME": {
 			before: "db: {image: app:2}", after: "store: {image: app:2}",
 			held: "shop/db", path: "shop/db:" + runtimetest.VolumePath,
 		},
 		"with that data on a named volume": {
 			before: "db: {image: app:2}", after: "store: {image: app:2, volumes: [one:" + runtimetest.VolumePath + "]}",
-			message: "Rename-Volume: shop/db.image shop/one",
+			message: "Rename-Volume: shop/db.image shop/one", // the files are in a subdirectory of that volume
+			held:    "shop/db", path: "shop/db:" + runtimetest.VolumePath,
 		},
-		"with the mount":  {before: web, after: mounting("app", "one:/a")},
-		"only a new line": {before: web, after: mounting("app", "") + "\n  " + web},
-		"split in two":    {before: web, after: mounting("app", "one:/a") + mounting("cron", "")},
+		"with the mount":     {before: web, after: mounting("app", "one:/a")},
+		"only a new line":    {before: web, after: mounting("app", "") + "\n  " + web},
+		"without its source": {before: web, after: mounting("app", "/a"), held: "shop/web", path: "shop/web:/a"},
+		"one of two forgets it": {
+			before: web + mounting("jobs", ""), after: mounting("site", "") + mounting("worker", "one:/a"),
+			held: "shop/web", path: "add shop/site without",
+		},
+		"split in two": {before: web, after: mounting("app", "one:/a") + mounting("cron", "one:/a")},
 	} {
 		t.Run(name, tc.run)
+	}
+}
+
+func TestP13RenamedServiceTakesItsImageVolumeAlong(t *testing.T) {
+	const before, line = "services: {db: {image: app:2}}", "rename\n\nRename-Volume: shop/db.image shop/store.image"
+	for _, image := range []string{"app:2", "app:1"} {
+		t.Run(image, func(t *testing.T) {
+			runProject(t, before, func(t *testing.T, c *projectCluster) {
+				volumes := c.volumeNames()
+				wantData := func(service string) {
+					t.Helper()
+					if head := c.head(); head.Phase != object.RevisionConverged {
+						t.Fatalf("the commit is %s: %s\n%s", head.Phase, head.Message, c.describe())
+					}
+					c.want(service + " runs on n1\n" + service + ".image is Bound on n1")
+					c.wantVolumes(volumes)
+				}
+				c.commit(projectFiles("services: {store: {image: "+image+"}}", ""), line)
+				wantData("store")
+				isReported := strings.Contains(fmt.Sprint(c.health()), health.ReasonDataLost)
+				if hasVolume := image == "app:2"; isReported == hasVolume {
+					t.Errorf("the report is %v", c.health())
+				}
+				c.push(before, "")
+				wantData("db")
+			})
+		})
 	}
 }
 
@@ -179,6 +212,7 @@ func TestP13HiddenImageVolumeIsHeld(t *testing.T) {
 		"a named volume is removed": held(named, ""),
 		"the volume gets a name":    held(anonymous, named),
 		"a tmpfs":                   held("", "tmpfs: ["+data+"]"),
+		"a tmpfs inside":            held("", "tmpfs: ["+data+"/b]"),
 		"two replicas":              held("", "scale: 2"),
 		"global":                    held("", "deploy: {mode: global}"),
 		"one replica":               held("scale: 2, volumes: [one:/var]", "volumes: [one:/var]"),

@@ -75,7 +75,7 @@ const (
 // ServedByCompose is True for a Pod that is WaitingForTakeover while Compose's containers still run its project.
 const ServedByCompose corev1.PodConditionType = "mainstay.dev/ServedByCompose"
 
-// ImagePathsRecord, on a claim that keeps the VOLUMEs of an image, has those of the container that ran last.
+// ImagePathsRecord, on an image claim and its volume, has the VOLUMEs of the container that ran last.
 var ImagePathsRecord = &record.Annotation[[]string]{Key: "mainstay.dev/image-paths"}
 
 // ImageVolume returns the volume of a Pod that keeps the VOLUMEs of a container's image, or "". It is faster than
