@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -174,6 +175,21 @@ func TestFailedPodKeepsReasonPastDeadline(t *testing.T) {
 	o.LastStatus = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "Evicted"}
 	if got := podStatus(desiredFor(aPod("p", withDeadline(1))), o).Reason; got != "Evicted" {
 		t.Errorf("reason = %q, want Evicted", got)
+	}
+}
+
+// Servers would take the missing VOLUME for one that the image has dropped.
+func TestContainerThatEngineForgetsKeepsItsVolumesInStatus(t *testing.T) {
+	pod := aPod("p")
+	pod.Annotations = map[string]string{dockeropts.ContainerOptionKey("app", "imageVolumes"): "kept"}
+	hasVolume := func(a *containerInstance) { a.VolumePaths = []string{"/data"} }
+	inspected := podStatus(desiredFor(pod), observedWith(sandboxed, appInstance(0, hasVolume)))
+	for attempt, want := range []int{1, 0} { // the next container has an image of its own
+		o := observedWith(sandboxed, appInstance(attempt))
+		o.LastStatus = inspected
+		if got := podStatus(desiredFor(pod), o).ContainerStatuses[0].VolumeMounts; len(got) != want {
+			t.Errorf("container %d has the mounts %v, want %d", attempt, got, want)
+		}
 	}
 }
 

@@ -129,7 +129,8 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 	fillInstanceFields(&s, last)
 	s.VolumeMounts = imageMounts(d.Pod, c, last.VolumePaths)
 	known := findContainerStatus(&o.LastStatus, c.Name)
-	if known != nil && known.ContainerID == s.ContainerID && s.ContainerID != "" && len(last.VolumePaths) == 0 {
+	isReported := known != nil && known.ContainerID != "" && known.ContainerID == s.ContainerID
+	if isReported && len(last.VolumePaths) == 0 {
 		s.VolumeMounts = known.VolumeMounts // a container that the engine has forgotten cannot be inspected
 	}
 	if before := o.previous(c.Name); before != nil && before.State == runtime.Exited {

@@ -198,6 +198,10 @@ func (q *requestChecker) rename(
 	t transferTrailer, claim *corev1.PersistentVolumeClaim,
 ) (spec object.VolumeTaskSpec, err error) {
 	if _, isNeeded := q.declaration(t.from); isNeeded {
+		if q.declaresImageClaim(t.from) {
+			const text = "%s keeps the VOLUMEs of a service that stays: remove the line, and copy the files instead"
+			return spec, fmt.Errorf(text, t.from)
+		}
 		if q.isProject(t.from.Namespace) {
 			return spec, fmt.Errorf("%s is still declared: remove it", q.title(t.from))
 		}

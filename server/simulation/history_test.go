@@ -48,7 +48,8 @@ func TestHistoryMarksANightAndOutlivesTheService(t *testing.T) {
 		c.startServer()
 		c.files["shop/compose.yaml"] = []byte("services: {other: {image: app:1, restart: always}}\n" +
 			"volumes: {data: {}, static: {}, media: {}}\n")
-		c.commit("replace the services\n\nDelete-Objects: 100\nReplace-Mounts: shop/db")
+		c.commit("replace the services\n\nDelete-Objects: 100\n" +
+			"Replace-Mounts: shop/db, shop/migrate, shop/nginx, shop/web, shop/worker")
 		time.Sleep(20 * time.Minute)
 		if after := c.measuredMinutes(); after < before {
 			t.Errorf("%d minutes are left of %d", after, before)
