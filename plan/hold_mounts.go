@@ -74,7 +74,7 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		after.add(c.Key, c.After)
 	}
 	compare := &mountComparer{plan: p, r: r, projects: map[string]*projectChange{}}
-	added := map[string][]containerID{} // by namespace
+	replacements := map[string]*replacement{} // by namespace
 	for id, next := range after {
 		namespace := id.workload.Namespace
 		if id.isService() {
@@ -83,14 +83,20 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		if old, existed := before[id]; existed {
 			hidden, unmounted := compare.lostPaths(id, old, next)
 			changes.add(id.workload, hidden, unmounted)
-		} else {
-			added[namespace] = append(added[namespace], id)
+			continue
 		}
+		if replacements[namespace] == nil {
+			replacements[namespace] = &replacement{removed: containerSet{}, added: containerSet{}}
+		}
+		replacements[namespace].added[id] = next
 	}
 	for id, old := range before {
-		if _, stays := after[id]; !stays {
-			changes.addRemoved(compare, id, old, added[id.workload.Namespace], after)
+		if _, stays := after[id]; !stays && replacements[id.workload.Namespace] != nil {
+			replacements[id.workload.Namespace].removed[id] = old
 		}
+	}
+	for _, replaced := range replacements {
+		changes.addReplacement(compare, replaced)
 	}
 	changes.sort()
 	return changes
@@ -108,29 +114,53 @@ func (m *mountChanges) sort() {
 	})
 }
 
-// maxSuccessors bounds the comparisons for each removed container. With more new containers, any may lack its volumes.
+// replacement has the containers that a plan removes from one namespace, and those that it adds.
+type replacement struct{ removed, added containerSet }
+
+// maxSuccessors bounds the comparisons for each removed container. With more new containers, all count as lacking its
+// volumes.
 const maxSuccessors = 100
 
-// addRemoved compares a removed container with each new one of its namespace. Nothing says which of them, if any, is
-// the same program under a new name, and a rename must not hide the loss of a volume.
-func (m *mountChanges) addRemoved(
-	compare *mountComparer, id containerID, old serviceMounts, successors []containerID, after containerSet,
-) {
-	lacksVolumes := func(next serviceMounts) bool {
-		hidden, unmounted := compare.lostPaths(id, old, next)
-		for _, at := range slices.Concat(hidden, unmounted) {
-			m.workloads = append(m.workloads, id.workload.String())
-			m.removed = append(m.removed, id.workload.String()+":"+at)
+// addReplacement compares each removed container with each new one. Nothing says which of them, if any, is the same
+// program under a new name, and a rename must not hide the loss of a volume.
+//
+// For a Compose service, every new container must have its volumes. Manifests rename many containers at once, as with a
+// Job for each release. For them, it is enough if as many new containers have a volume at the path as removed ones.
+func (m *mountChanges) addReplacement(compare *mountComparer, r *replacement) {
+	writers := map[string]int{} // by path
+	for _, old := range r.removed {
+		for at, was := range old.declared {
+			if was.isWritableData() {
+				writers[at]++
+			}
 		}
-		return len(hidden) > 0 || len(unmounted) > 0
 	}
+	successors := r.added
 	if len(successors) > maxSuccessors {
-		lacksVolumes(serviceMounts{declared: mountTable{}})
-		return
+		successors = containerSet{{}: {declared: mountTable{}}}
 	}
-	for _, successor := range successors {
-		if lacksVolumes(after[successor]) {
-			m.added = append(m.added, successor.workload.String())
+	for id, old := range r.removed {
+		lacking := map[string][]containerID{} // by path
+		for successor, next := range successors {
+			hidden, unmounted := compare.lostPaths(id, old, next)
+			for _, at := range slices.Concat(hidden, unmounted) {
+				lacking[at] = append(lacking[at], successor)
+			}
+		}
+		for at, ids := range lacking {
+			if keepers := len(successors) - len(ids); id.isService() || keepers < max(writers[at], 1) {
+				m.addRemoved(id.workload, at, ids)
+			}
+		}
+	}
+}
+
+func (m *mountChanges) addRemoved(workload state.Key, at string, successors []containerID) {
+	m.workloads = append(m.workloads, workload.String())
+	m.removed = append(m.removed, workload.String()+":"+at)
+	for _, id := range successors {
+		if id != (containerID{}) { // that one stands for too many
+			m.added = append(m.added, id.workload.String())
 		}
 	}
 }
@@ -171,13 +201,14 @@ func unmountedPaths(r state.Reader, namespace string, before, after mountTable) 
 	}
 	for _, at := range candidates {
 		was := before.at(at)
-		isWritable := was.sort.isData() && !was.isReadOnly
-		if isWritable && after.at(at).sort.isEphemeral() && was.hasData(r, namespace) {
+		if was.isWritableData() && after.at(at).sort.isEphemeral() && was.hasData(r, namespace) {
 			paths = append(paths, at)
 		}
 	}
 	return paths
 }
+
+func (m mount) isWritableData() bool { return m.sort.isData() && !m.isReadOnly }
 
 // hasData reports whether a container may have written to a mount.
 func (m mount) hasData(r state.Reader, namespace string) bool {

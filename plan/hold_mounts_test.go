@@ -153,6 +153,33 @@ func TestHoldWhenRenamedWorkloadLosesVolume(t *testing.T) {
 	}
 }
 
+// A Job often has a new name in each release, and only some of its containers need the volume.
+func TestHoldWhenFewerContainersOfRenamedJobHaveVolume(t *testing.T) {
+	job := func(name string, containers, withVolume int) tree {
+		const text = `{apiVersion: batch/v1, kind: Job, metadata: {name: %s, namespace: default}, spec: {template: {
+  spec: {restartPolicy: Never, volumes: [{name: host, hostPath: {path: /srv/db}}], containers: [%s]}}}}`
+		var list []string
+		for i := range containers {
+			mount := ""
+			if i < withVolume {
+				mount = "{name: host, mountPath: /a}"
+			}
+			list = append(list, fmt.Sprintf("{name: c%d, image: app, volumeMounts: [%s]}", i, mount))
+		}
+		return tree{otherFile, {"job.yaml", fmt.Sprintf(text, name, strings.Join(list, ", "))}}
+	}
+	for _, tc := range []struct {
+		containers, withVolume int
+		isHeld                 bool
+	}{{3, 2, false}, {4, 2, false}, {1, 1, false}, {3, 1, true}, {1, 0, true}, {101, 101, true}} {
+		s := storeWithoutHolds(t)
+		activate(t, s, job("v1", 3, 2), commitA)
+		if hold := holdFor(t, s, job("v2", tc.containers, tc.withVolume)); (hold != nil) != tc.isHeld {
+			t.Errorf("%+v: the hold is %+v", tc, hold)
+		}
+	}
+}
+
 func TestReplaceMountsNamesWorkloadWithDot(t *testing.T) {
 	hold := plan.Hold{Mounts: []string{"shop/db.v2"}, Confirm: "Replace-Mounts: shop/db.v2"}
 	if !hold.ConfirmedBy(hold.Confirm) {
