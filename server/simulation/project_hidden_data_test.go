@@ -186,6 +186,33 @@ func TestP13RenamedServiceTakesItsImageVolumeAlong(t *testing.T) {
 	}
 }
 
+func TestP13RenamedProjectTakesItsImageVolumeAlong(t *testing.T) {
+	const project = "services: {db: {image: app:2}}"
+	const line = "\n\nRename-Volume: shop/db.image store/db.image"
+	runProject(t, project, func(t *testing.T, c *projectCluster) {
+		volumes := c.volumeNames()
+		renamed := projectFiles("name: store\n"+project, "")
+		c.commit(renamed, "rename")
+		if head := c.head(); head.Phase != object.RevisionHeld {
+			t.Fatalf("without the line, the commit is %s: %s", head.Phase, head.Message)
+		}
+		c.commit(renamed, "confirm"+line+"\n"+c.head().Confirm)
+		wantData := func(when string) {
+			t.Helper()
+			key := state.Key{Namespace: "store", Name: "db.image"}
+			claim, _ := state.Get[*corev1.PersistentVolumeClaim](c.view(), key)
+			if claim == nil || claim.Spec.VolumeName != volumes[0] {
+				t.Fatalf("%s, the project has another volume:\n%s", when, c.describe())
+			}
+			c.wantReasons()
+		}
+		wantData("after the rename")
+		c.rebuild()
+		c.join("n1")
+		wantData("after a rebuild")
+	})
+}
+
 // The reverted commit may be the one that has put the data on a volume.
 func TestP13RevertOfNewMountIsHeld(t *testing.T) {
 	const without = "services: {web: {image: app:1}}"
