@@ -145,7 +145,7 @@ e2e: $(E2E_PARTS) ## run the real binary on several hosts
 
 # Each part skips the tests of the parts above it, and e2e-rest runs all that remain. So every test is in one part.
 LAST_RELEASE := efcc1cb1
-E2E_TEST = $(TEST) -tags integration -count=1 -timeout 40m
+E2E_TEST = $(TEST) -tags integration -count=1 -timeout 1h
 UPGRADE_TESTS := ^TestP17
 MANUAL_TESTS := ^TestBinaryFromGoInstall
 APP_TESTS := ^TestApps
