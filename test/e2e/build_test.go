@@ -66,7 +66,8 @@ func TestPushedSourceIsBuiltAndServed(t *testing.T) {
 	c.awaitOutput(t, []string{c.bin, "events", "-A"}, "ImageBuiltAgain")
 }
 
-// containersWithoutRouter omits the router, which is replaced a few seconds after it has lost its data directory.
+// containersWithoutRouter omits the router. It is replaced a few seconds after its agent has been upgraded, or after it
+// has lost its data directory.
 func (c *cluster) containersWithoutRouter(t *testing.T) map[string]container {
 	containers := c.containers(t)
 	maps.DeleteFunc(containers, func(name string, _ container) bool { return strings.HasPrefix(name, "ms_router_") })

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -63,11 +62,15 @@ func upgradeWithoutARestart(t *testing.T, release string) *fleet {
 	f.mainstay(t, "exec", "db", "--", "sh", "-c", "echo 1 >/db/rows")
 	before := f.containersOn(t, m)
 
-	for _, upgrade := range []func(*testing.T){f.upgradeServer, f.upgradeAgents} {
-		upgrade(t)
-		f.converge(t, f.commit(t, "nothing", nil))
-		checkUntouched(t, before, f.containersOn(t, m))
-	}
+	f.upgradeServer(t)
+	f.converge(t, f.commit(t, "nothing", nil))
+	checkUntouched(t, before, f.containersOn(t, m))
+
+	before = m.containersWithoutRouter(t)
+	f.upgradeAgents(t)
+	f.converge(t, f.commit(t, "nothing", nil))
+	checkUntouched(t, before, m.containers(t))
+
 	f.converge(t, f.commit(t, "update", map[string]string{"shop/.env": "RELEASE=2"}))
 	if got := f.mainstay(t, "exec", "db", "--", "sh", "-c", "echo $RELEASE; cat /db/rows"); got != "2\n1\n" {
 		t.Errorf("after the update, the release and the data are %q", got)
@@ -210,9 +213,7 @@ func TestP17FollowedRepositoryPreviewAndDatabaseAreUpgradedWithoutARestart(t *te
 		}
 		return nil
 	})
-	before := c.containers(t)
-	// A new version replaces the router, which hands over its connections.
-	maps.DeleteFunc(before, func(name string, _ container) bool { return strings.HasPrefix(name, "ms_router_") })
+	before := c.containersWithoutRouter(t)
 
 	oldCopies := c.awaitWALCopy(t, time.Time{})
 	c.stop(t)
