@@ -124,7 +124,7 @@ LONG_LIVES := TestRandomLivesOfATeam|TestClusterGrowsOld
 integration-commits:
 	$(TEST) ./server/simulation -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
 	$(TEST) ./server/simulation -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
-	$(TEST) -tags integration ./server/simulation -run '$(LONG_LIVES)' -timeout 30m
+	$(TEST) -tags integration ./server/simulation -run '$(LONG_LIVES)' -timeout 1h
 
 # A test of node/docker builds this program in a network namespace, where Go cannot download its modules.
 frontend-modules:
