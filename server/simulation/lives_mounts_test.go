@@ -22,6 +22,8 @@ func TestRandomLivesOfMounts(t *testing.T) {
 	forEachSeed(t, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 118))
 		old := mountingService{name: "web", image: "app:2", mounts: map[string]string{"/a": "one"}}
+		// A name that returns gets its earlier volume back, so its image is compared with the last one of that name.
+		lastImages := map[string]string{old.name: old.image}
 		runProject(t, old.project(), func(t *testing.T, c *projectCluster) {
 			for range 15 {
 				next := old.changed(random)
@@ -37,13 +39,14 @@ func TestRandomLivesOfMounts(t *testing.T) {
 				if lost := old.pathsLostIn(next); len(lost) > 0 && !isHeld && !isReported {
 					t.Fatalf("from %v to %v, nothing says that %v lose their volume", old, next, lost)
 				}
-				if isReported && old.image == next.image {
+				dropsVolume := lastImages[next.name] == "app:2" && next.image == "app:1"
+				if isReported && !dropsVolume {
 					t.Fatalf("from %v to %v, a loss is reported", old, next)
 				}
-				old = next
+				old, lastImages[next.name] = next, next.image
 			}
 		})
-	})
+	}, 13)
 }
 
 // mountingService is the only service of a project.
