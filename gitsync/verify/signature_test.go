@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
@@ -83,6 +84,19 @@ func TestWrongSignaturesAreRejected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { expectVerdict(t, verdictOf(t, signers, tc.raw), tc.want) })
 	}
+}
+
+func TestSSHSignatureWithSHA1IsRejected(t *testing.T) {
+	raw := fixture(t, "ssh-rsa.commit")
+	header := signatureHeader.FindString(raw)
+	sig, err := sshsig.Unarmor([]byte(strings.ReplaceAll(strings.TrimPrefix(header, "gpgsig "), "\n ", "\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sig.Signature.Format = ssh.KeyAlgoRSA
+	armored := strings.TrimSpace(string(sshsig.Armor(sig)))
+	raw = strings.Replace(raw, header, "gpgsig "+strings.ReplaceAll(armored, "\n", "\n ")+"\n", 1)
+	expectVerdict(t, verdictOf(t, parse(t, fixture(t, "signers")), raw), "SHA-1")
 }
 
 func TestAllowedSignersOptions(t *testing.T) {

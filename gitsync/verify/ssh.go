@@ -16,12 +16,18 @@ import (
 // gitNamespace keeps a signature that was made for another purpose from being accepted for a commit.
 const gitNamespace = "git"
 
+// errSSHAlgorithm completes a sentence about a commit.
+var errSSHAlgorithm = errors.New("is signed with a weak or unknown SSH algorithm, such as SHA-1 or DSA")
+
 // errNotListed completes a sentence about a key.
 var errNotListed = errors.New("is not in the --signers file")
 
 // checkSSH verifies an SSH signature. Like Git, it uses the committer date as the time of signing.
 func (s *Signers) checkSSH(payload, armored []byte, committed time.Time) (object.Signer, error) {
 	sig, err := sshsig.Unarmor(armored)
+	if errors.Is(err, sshsig.ErrUnsupportedSignatureFormat) || errors.Is(err, sshsig.ErrUnsupportedKeyType) {
+		return object.Signer{}, errSSHAlgorithm
+	}
 	if err != nil {
 		return object.Signer{}, errMalformed
 	}
@@ -30,10 +36,11 @@ func (s *Signers) checkSSH(payload, armored []byte, committed time.Time) (object
 		key = cert.Key
 	}
 	fingerprint := ssh.FingerprintSHA256(key)
-	if format := sig.Signature.Format; format == ssh.KeyAlgoRSA || format == "ssh-dss" {
-		return object.Signer{}, fmt.Errorf("is signed by SSH key %s with SHA-1, which is too weak", fingerprint)
+	err = sshsig.Verify(bytes.NewReader(payload), sig, sig.PublicKey, sig.HashAlgorithm, gitNamespace)
+	if errors.Is(err, sshsig.ErrInvalidCertificate) {
+		return object.Signer{}, fmt.Errorf("is signed by SSH key %s, which has no valid certificate", fingerprint)
 	}
-	if sshsig.Verify(bytes.NewReader(payload), sig, sig.PublicKey, sig.HashAlgorithm, gitNamespace) != nil {
+	if err != nil {
 		return object.Signer{}, fmt.Errorf("does not match its signature by SSH key %s", fingerprint)
 	}
 	reason := errNotListed

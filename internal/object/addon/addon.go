@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-//go:generate -command deepcopy-gen go run k8s.io/code-generator/cmd/deepcopy-gen@v0.37.3
+//go:generate -command deepcopy-gen go run k8s.io/code-generator/cmd/deepcopy-gen@v0.37.4
 //go:generate deepcopy-gen --output-file zz_generated.deepcopy.go --go-header-file ../../../hack/boilerplate.txt .
 
 // Object is the same as object.Object. That package lists the kinds of all tools, so it cannot be imported here.

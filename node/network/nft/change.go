@@ -2,12 +2,10 @@ package nft
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -18,13 +16,9 @@ const (
 	// maxElements is how many elements go into one message. A message's element list is limited to 64 KiB, and an
 	// element that names a chain takes up to 130 bytes.
 	maxElements = 500
-	// These constants size a socket's buffers. Each buffer has at least minBuffer bytes; every element adds
-	// sendBytesPerElement to the send buffer, and every message adds receiveBytesPerMessage to the receive buffer.
-	minBuffer              = 256 << 10
-	sendBytesPerElement    = 256
-	receiveBytesPerMessage = 1 << 10
-	// netlinkTimeout is a generous timeout for the kernel's reply.
-	netlinkTimeout = time.Minute
+	// A socket's send buffer has minBuffer bytes, and bytesPerElement more for each element.
+	minBuffer       = 256 << 10
+	bytesPerElement = 256
 )
 
 // UpdateElements removes elements from an IPv4 table and then adds others, atomically. To change an element's value,
@@ -34,7 +28,7 @@ func UpdateElements(table string, removed, added []Element) error {
 	if len(removed)+len(added) == 0 {
 		return nil
 	}
-	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(socketOptions(len(removed)+len(added))))
+	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(sendBuffer(len(removed)+len(added))))
 	if err == nil {
 		defer func() { go conn.CloseLasting() }() // see openSocket
 		err = sendChanges(conn, table, removed, added)
@@ -60,16 +54,12 @@ func sendChanges(conn *nftables.Conn, table string, removed, added []Element) er
 	return conn.Flush()
 }
 
-// socketOptions returns an option that sets a socket's buffer sizes and deadline for a transaction with this many
-// elements.
-func socketOptions(elements int) nftables.SockOption {
-	return func(conn *netlink.Conn) error {
-		return errors.Join(
-			conn.SetWriteBuffer(minBuffer+elements*sendBytesPerElement),
-			conn.SetReadBuffer(minBuffer+elements/maxElements*receiveBytesPerMessage),
-			conn.SetDeadline(time.Now().Add(netlinkTimeout)),
-		)
-	}
+// sendBuffer returns an option that makes a socket's send buffer large enough for a transaction with this many
+// elements. The library would leave no room for the messages that begin and end the transaction.
+//
+// The socket needs no deadline: the kernel replies before the send returns, and only to report an error.
+func sendBuffer(elements int) nftables.SockOption {
+	return func(conn *netlink.Conn) error { return conn.SetWriteBuffer(minBuffer + elements*bytesPerElement) }
 }
 
 // batchBySet returns the elements of each set in lists that fit into a message.

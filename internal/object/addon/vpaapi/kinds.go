@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/addon"
 )
 
-//go:generate -command deepcopy-gen go run k8s.io/code-generator/cmd/deepcopy-gen@v0.37.3
+//go:generate -command deepcopy-gen go run k8s.io/code-generator/cmd/deepcopy-gen@v0.37.4
 //go:generate deepcopy-gen --output-file zz_generated.deepcopy.go --go-header-file ../../../../hack/boilerplate.txt .
 
 //go:embed fields.txt
