@@ -85,7 +85,9 @@ func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 	case err != nil || len(listed) > 0:
 		return err
 	case len(args) > 0:
-		return command.Negativef("No backups of %s found: see `mainstay get backups -A`.", args[0])
+		const format = "No backups of %s found: see `mainstay get backups -A`. If the volume was removed, the target " +
+			"may still have some: `mainstay backup --help` shows how to read them with restic."
+		return command.Negativef(format, args[0])
 	}
 	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No backups found.")
 	return err
