@@ -116,6 +116,7 @@ func (a *applier) activate(tx *state.Txn, c loadedCommit, p *plan.Plan, result *
 		c.message = "" // it has confirmed its own deletions, but may not stop the workloads that a rebuild has found
 	}
 	c.notes = append(uncheckedPasswordNotes(tables.Cluster(tx), c), c.notes...)
+	c.notes = append(p.ReplacedVolumeNotes(tx, c.deletes), c.notes...)
 	if a.OnActivate != nil {
 		a.OnActivate(a.store.View(), c.desired, p)
 	}

@@ -22,6 +22,9 @@ type projectChange struct {
 	namespace string
 	transfers []transferRequest
 	reported  map[string][]string // caches reportedVolumePaths
+	// claims are those that the project has after the plan, by name.
+	claims        map[string]object.Object
+	removedClaims map[string]bool
 	// before and after have the project's relative paths that are on volumes. Under Compose they form one tree, but
 	// here "." and "./uploads" have a volume each.
 	before, after mountTable
@@ -35,12 +38,14 @@ func (p *Plan) projectChange(r state.Reader, namespace string) *projectChange {
 		}
 	}
 	change := &projectChange{r: r, namespace: namespace, transfers: p.transfers, reported: map[string][]string{}}
+	change.claims, change.removedClaims = claims, map[string]bool{}
 	change.before = foldersOf(claims)
 	for i := range p.Changes {
 		switch c := &p.Changes[i]; {
 		case c.Key.Namespace != namespace || c.Kind.Kind != "PersistentVolumeClaim":
 		case c.Action == Delete:
 			delete(claims, c.Key.Name)
+			change.removedClaims[c.Key.Name] = true
 		case c.After != nil:
 			claims[c.Key.Name] = c.After
 		}

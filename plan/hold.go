@@ -47,6 +47,7 @@ type Hold struct {
 	Unmounted  []string `json:"unmounted,omitempty"`  // further such paths, which would be left without a volume
 	Removed    []string `json:"removed,omitempty"`    // further such paths, of containers that would be removed
 	Added      []string `json:"added,omitempty"`      // the new services and workloads that lack those volumes
+	Renames    []string `json:"renames,omitempty"`    // the lines that would give them the data of an image's VOLUMEs
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Unscoped   []string `json:"unscoped,omitempty"`   // trailers that act on data, but do not name this cluster
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
@@ -79,6 +80,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	h.Mounts = mounts.workloads
 	h.Paths, h.Unmounted = mounts.hidden, mounts.unmounted
 	h.Removed, h.Added = mounts.removed, mounts.added
+	h.Renames = p.imageRenameLines(r, mounts.renames)
 	h.Replacements = p.replacements()
 	for _, name := range h.Namespaces {
 		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
@@ -300,8 +302,16 @@ func (h *Hold) mountReasons() (reasons []string) {
 	}
 	if len(h.Removed) > 0 {
 		added := cmp.Or(display.FirstFew(h.Added), "many others")
-		reasons = append(reasons, "it would remove a container that has data at "+display.FirstFew(h.Removed)+
-			", and add "+added+" without that data, so if that is a rename, the program would lose its files")
+		reason := "it would remove a container that has data at " + display.FirstFew(h.Removed) +
+			", and add " + added + " without that data, so if that is a rename, the program would lose its files"
+		if len(h.Renames) > 0 {
+			var lines []string
+			for _, line := range h.Renames {
+				lines = append(lines, quoteTrailer(line))
+			}
+			reason += " (to take them along, do not confirm, but commit " + display.FirstFew(lines) + ")"
+		}
+		reasons = append(reasons, reason)
 	}
 	return reasons
 }

@@ -27,6 +27,8 @@ type mountChanges struct {
 	// removed are such paths of removed containers, if a new container takes their place. added are the workloads of
 	// those new containers.
 	removed, added []string
+	// renames need no confirmation, but tell the author how to keep the data.
+	renames []claimRename
 }
 
 func (m *mountChanges) add(workload state.Key, hidden, unmounted []string) {
@@ -83,6 +85,7 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		if old, existed := before[id]; existed {
 			hidden, unmounted := compare.lostPaths(id, old, next)
 			changes.add(id.workload, hidden, unmounted)
+			changes.renames = append(changes.renames, compare.missingRenames(namespace, old, next)...)
 			continue
 		}
 		if replacements[namespace] == nil {
@@ -99,6 +102,7 @@ func (p *Plan) mountChanges(r state.Reader) (changes mountChanges) {
 		changes.addReplacement(compare, replaced)
 	}
 	changes.sort()
+	changes.renames = oncePerClaim(changes.renames)
 	return changes
 }
 
@@ -146,6 +150,7 @@ func (m *mountChanges) addReplacement(compare *mountComparer, r *replacement) {
 			for _, at := range slices.Concat(hidden, unmounted) {
 				lacking[at] = append(lacking[at], successor)
 			}
+			m.renames = append(m.renames, compare.missingRenames(id.workload.Namespace, old, next)...)
 		}
 		for at, ids := range lacking {
 			if keepers := len(successors) - len(ids); id.isService() || keepers < max(writers[at], 1) {

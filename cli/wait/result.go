@@ -37,6 +37,11 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 	history.PrintRestores(out, commit)
 	switch r.Status.Phase {
 	case object.RevisionConverged:
+		for _, note := range commit.Notes {
+			if note.Code == object.CodeReplacedVolume {
+				printLine(output.Yellow, "!", output.OneLine(note.Message))
+			}
+		}
 		text := fmt.Sprintf("%s converged %s", name, output.AgeText(r.Status.EndedAt, now)+" ago")
 		if t := history.RolloutDuration(commit); t != "-" {
 			text += ", " + t + " after it became active"

@@ -70,6 +70,20 @@ func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
 	}
 }
 
+func TestP13WaitWarnsOfAReplacedVolume(t *testing.T) {
+	r := clitest.Revision(commit1, 1, object.RevisionConverged)
+	r.SetNotes([]object.Problem{
+		{Code: object.CodeReplacedVolume, Message: "replaced"},
+		{Code: object.CodeRecommendation, Message: "advisable"},
+	})
+	w := &waiter{hash: commit1, revisions: map[string]*object.Revision{r.Name: r}}
+	var out strings.Builder
+	err := w.printResult(&out, health.Report{}, testNow)
+	if err != nil || !strings.HasPrefix(out.String(), "! replaced\n✓ ") {
+		t.Errorf("got %v, and:\n%s", err, &out)
+	}
+}
+
 func TestP15WaitStaysUntilTheRollbackHasAVerdict(t *testing.T) {
 	good, bad := clitest.Revision(commit1, 1, object.RevisionConverged),
 		clitest.Revision(strings.Repeat("2", 40), 2, "")

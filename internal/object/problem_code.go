@@ -55,6 +55,7 @@ const (
 	CodeReadOnlyAPI        ProblemCode = "ReadOnlyAPI"        // a workload expects to write to the API
 	CodeDeferred           ProblemCode = "Deferred"           // what an upgrade would change waits for a commit
 	CodeExposedKey         ProblemCode = "ExposedKey"         // a file holds the private key of Subject, a recipient
+	CodeReplacedVolume     ProblemCode = "ReplacedVolume"     // a claim takes the place of another, but not its data
 	CodeRecommendation     ProblemCode = "Recommendation"     // a setting or a step that is advisable
 )
 
