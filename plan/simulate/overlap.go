@@ -16,7 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -58,11 +60,18 @@ func withoutRepeats(notes []object.Problem) (unique []object.Problem) {
 func sharingNotes(r state.Reader, d *appsv1.Deployment) (notes []object.Problem) {
 	name := wording.Name(d).Short()
 	for _, claim := range volumes.ExclusiveClaims(r, d.Namespace, &d.Spec.Template.Spec) {
+		isOfImage := strings.HasSuffix(claim.Name, composeview.ImageClaimSuffix) && overlap.IsPreferred(d)
+		paths := volumes.ImagePaths(r, state.KeyOf(claim)) // nil if unknown
 		switch database := claim.Annotations[overlap.DatabaseAnnotation]; {
 		case database != "":
 			const format = "%s stops first although %s is declared shared, because %s: remove that setting"
 			notes = append(notes, noteAt(r, claim, format, name, wording.Name(claim).Short(), database))
-		case strings.HasSuffix(claim.Name, composeview.ImageClaimSuffix) && overlap.IsPreferred(d):
+		case isOfImage && paths != nil && len(paths) == 0:
+			const format = "%s stops first because it still has %s, which keeps the files of an earlier VOLUME: " +
+				"if you no longer need those, commit the line %q, and restart the service"
+			line := trailer.For(tables.Cluster(r)).Line(plan.DeleteVolume, state.KeyOf(claim).String())
+			notes = append(notes, noteAt(r, d, format, name, wording.Name(claim).Short(), line))
+		case isOfImage:
 			const format = "%s stops first because its image has a VOLUME: " +
 				"if that has only ordinary files, and no database, keep them on a named volume with %s"
 			notes = append(notes, noteAt(r, d, format, name, overlap.SharedLine))

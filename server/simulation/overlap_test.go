@@ -399,6 +399,22 @@ func TestPlanNamesEveryReasonForStoppingFirst(t *testing.T) {
 	})
 }
 
+func TestAdviceAboutTheImagesVolumeLeadsToOverlap(t *testing.T) {
+	shared := func(release string) string {
+		return routedProject(release+" has-volume", "volumes: [uploads:"+runtimetest.VolumePath+"]")
+	}
+	runReleases(t, routedProject("v1 has-volume", ""), func(t *testing.T, c *projectCluster) {
+		c.commit(projectFiles(shared("v1"), ""), "use a shared volume\n\nReplace-Mounts: shop/web")
+		line := quotedLine(t, c.plan(shared("v2")), "Delete-Volume")
+		c.commit(projectFiles(shared("v1"), ""), "delete the earlier files\n\n"+line)
+		c.push(shared("v2"), "") // like a restart, this replaces the Pod that has the volume
+		if u := c.watch(shared("v3"), time.Minute); !u.overlaps {
+			t.Errorf("the service still stops first: %q", u.situations)
+		}
+		c.wantReasons()
+	})
+}
+
 func TestPlanAdvisesOnceForProductionAndStaging(t *testing.T) {
 	const volume = "volumes: [data:/data]"
 	const settings = `{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: lives},
