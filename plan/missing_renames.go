@@ -68,7 +68,8 @@ func (c *mountComparer) missingRenames(namespace string, old, next serviceMounts
 		}
 		project := c.project(namespace)
 		isRemoved := was.claim == old.imageClaim || project.removedClaims[was.claim]
-		if isRemoved && project.losesData(mount{location: was}, mount{location: now}) && project.startsEmpty(now.claim) {
+		losesData := project.losesData(mount{location: was}, mount{location: now})
+		if isRemoved && losesData && project.startsEmpty(now.claim) {
 			renames = append(renames, claimRename{project.key(was.claim), project.key(now.claim)})
 		}
 	}
