@@ -160,7 +160,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 		s.observer.Run,                 // adds the quorum, the servers and the Git host to its health
 		s.alerts.Run,                   // sends an alert if there is no leader to send it
 		s.compactFeeds,                 // drops old changes from the store's feeds
-		gctune.Adapt,                   // tunes the garbage collector
+		s.tuneGC,                       // tunes the garbage collector
 		runLeader,                      // repository, scheduler and controllers, while this server is the leader
 		s.runner.Prefetch,              // keeps the repository's copy current, while this server is a follower
 	}
@@ -200,6 +200,9 @@ func (s *server) catchUp(ctx context.Context) error {
 	}
 	return s.kubeconfig.Run(ctx)
 }
+
+// tuneGC runs until ctx is done. After a burst of changes, the feeds hold much of the heap for some minutes.
+func (s *server) tuneGC(ctx context.Context) error { return gctune.Adapt(ctx, s.store.RetainedChanges) }
 
 // compactInterval is how often old changes are dropped from the store's feeds.
 const compactInterval = 10 * time.Second

@@ -115,6 +115,15 @@ func (r *ring) compact(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.dropOld(now)
+	if r.n == 0 && len(r.slots) > ringStart {
+		r.slots, r.start = make([]slot, ringStart), 0
+	}
+}
+
+func (r *ring) len() int {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.n
 }
 
 func (r *ring) dropOld(now time.Time) {

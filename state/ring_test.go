@@ -54,6 +54,19 @@ func TestRingCompactsBurstSooner(t *testing.T) {
 	}
 }
 
+func TestEmptyRingShrinks(t *testing.T) {
+	r, began := newRing(), time.Now()
+	for version := range Version(ringMin) {
+		r.append([]change{{version: version + 1}}, began)
+	}
+	later := began.Add(ringMaxAge)
+	r.compact(later)
+	r.append([]change{{version: ringMin + 1}}, later)
+	if len(r.slots) != ringStart || r.len() != 1 || r.at(0).version != ringMin+1 {
+		t.Errorf("the ring has %d changes in %d slots", r.len(), len(r.slots))
+	}
+}
+
 func TestRingOfAQuietKindEmpties(t *testing.T) {
 	r, began := newRing(), time.Now()
 	r.append([]change{{version: 1}, {version: 2}}, began)

@@ -112,6 +112,14 @@ func (s *Store) CompactFeeds() {
 	}
 }
 
+// RetainedChanges returns how many changes all feeds hold.
+func (s *Store) RetainedChanges() (n int) {
+	for _, r := range s.rings {
+		n += r.len()
+	}
+	return n
+}
+
 func (s *Store) wakeWaiters() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -28,7 +28,7 @@ func chain(bytes int) (last *object) {
 // 6 GiB of garbage within seconds, as when thousands of Pods start, and then idles. cpu-s is the CPU time used during
 // the burst; rest-MiB is the memory that the process holds afterwards.
 func BenchmarkBurst(b *testing.B) {
-	adapt := func(ctx context.Context) { Limit(); _ = Adapt(ctx) }
+	adapt := func(ctx context.Context) { Limit(); _ = Adapt(ctx, func() int { return 0 }) }
 	fixed := func(percent int) func(context.Context) {
 		return func(context.Context) { debug.SetGCPercent(percent); debug.SetMemoryLimit(1350 << 20) }
 	}

@@ -64,6 +64,7 @@ type heapStats struct {
 	live      uint64 // bytes that survived the last collection
 	allocated uint64 // bytes allocated since the process started
 	held      uint64 // bytes of the host's memory that the runtime holds
+	cached    int    // entries of the cache that Adapt is given
 }
 
 func readHeap() heapStats {
@@ -124,12 +125,14 @@ func pauseAfter(stats heapStats) time.Duration {
 }
 
 // Adapt adjusts the garbage collector to the size and the activity of the heap until ctx is done. It includes Trim.
-func Adapt(ctx context.Context) error {
+// cached returns the number of entries in a cache that drops them as they expire.
+func Adapt(ctx context.Context, cached func() int) error {
 	stats := readHeap()
 	t := tuner{readings: []heapStats{stats}, percent: gcPercent}
 	trim := trimmer{last: stats}
 	for backoff.Sleep(ctx, pauseAfter(stats)) {
 		stats = readHeap()
+		stats.cached = cached()
 		t.adjust(stats)
 		trim.observe(stats)
 	}

@@ -15,9 +15,12 @@ const (
 	restWindow    = 10 * time.Second
 	// regrowthPercent is how much a process must grow before it is trimmed again, because that costs a collection.
 	regrowthPercent = 30
-	// shrinkPercent is how much the live heap must shrink for another trim. Feeds drop the changes of a burst only
-	// minutes after it.
+	// shrinkPercent is how much the live heap must shrink for another trim.
 	shrinkPercent = 10
+	// A cache must drop both droppedPercent of its entries and minDropped for another trim. Only a collection would
+	// show that in the live heap, and a process at rest may run none for two minutes.
+	droppedPercent = 25
+	minDropped     = 100
 )
 
 // Trim returns garbage to the operating system whenever the process has come to rest, until ctx is done. The runtime
@@ -35,13 +38,15 @@ type trimmer struct {
 	last heapStats // the reading at the start of the window
 	kept uint64    // the least that the process has held since it was last trimmed
 	live uint64    // the live heap at that time
+	// mostCached is the most entries that the cache has had since then.
+	mostCached int
 }
 
 func (t *trimmer) observe(stats heapStats) {
 	if t.isDue(stats) {
 		debug.FreeOSMemory()
 		after := readHeap()
-		t.kept, t.live = after.held, after.live
+		t.kept, t.live, t.mostCached = after.held, after.live, stats.cached
 	}
 }
 
@@ -56,5 +61,7 @@ func (t *trimmer) isDue(stats heapStats) bool {
 	t.kept = min(t.kept, stats.held)
 	hasGrown := stats.held > t.kept*(100+regrowthPercent)/100
 	hasLessToKeep := stats.live < t.live*(100-shrinkPercent)/100
-	return rate < restAllocRate && (hasGrown || hasLessToKeep)
+	t.mostCached = max(t.mostCached, stats.cached)
+	hasDropped := t.mostCached-stats.cached >= max(t.mostCached*droppedPercent/100, minDropped)
+	return rate < restAllocRate && (hasGrown || hasLessToKeep || hasDropped)
 }

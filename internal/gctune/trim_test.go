@@ -37,6 +37,19 @@ func TestTrimIsDueAgainWhenTheLiveHeapHasShrunk(t *testing.T) {
 	}
 }
 
+func TestTrimIsDueWhenTheCacheHasDroppedEntries(t *testing.T) {
+	for _, tc := range []struct {
+		before, after int
+		want          bool
+	}{{4000, 2000, true}, {4000, 3500, false}, {150, 50, true}, {90, 0, false}, {50, 4000, false}} {
+		trim := trimmer{last: heapStats{at: time.Now()}}
+		trim.isDue(heapStats{at: trim.last.at.Add(restWindow), cached: tc.before})
+		if got := trim.isDue(heapStats{at: trim.last.at.Add(restWindow), cached: tc.after}); got != tc.want {
+			t.Errorf("from %d to %d entries: due is %t", tc.before, tc.after, got)
+		}
+	}
+}
+
 func TestTrimReturnsGarbageOnce(t *testing.T) {
 	const garbage = 32 << 20
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
